@@ -112,46 +112,29 @@ fn fed_pipes() -> OpenPipes {
         }
     }
 
-    add_downstream_pipes(&mut pipes, readers(&visited_ancestors));
+    add_downstream_pipes(&mut pipes, pipe_readers(&visited_ancestors));
     pipes
 }
 
 /// Follows the pipelines downstream: each of the `readers` whose stdin is one of the `pipes` passes the data on, so its
 /// outputs are added to `pipes`.
-fn add_downstream_pipes(pipes: &mut OpenPipes, mut readers: Vec<Reader>) {
-    while let Some(index) = readers.iter().position(|reader| reader.reads_any(pipes)) {
-        pipes.extend(outputs(&readers.swap_remove(index).process));
+fn add_downstream_pipes(pipes: &mut OpenPipes, mut readers: Vec<(Pipe, PathBuf)>) {
+    while let Some(index) = readers
+        .iter()
+        .position(|(stdin, _)| pipes.contains_key(stdin))
+    {
+        let (_stdin, process) = readers.swap_remove(index);
+        pipes.extend(outputs(&process));
     }
 }
 
-/// A process that may read a pipe as its stdin.
-struct Reader {
-    /// The directory of the process in `/proc`.
-    process: PathBuf,
-    /// The target of the link to its stdin, such as `pipe:[4711]`.
-    stdin: PathBuf,
-}
-
-impl Reader {
-    fn reads_any(&self, pipes: &OpenPipes) -> bool {
-        // Compare the names first, because a look at an unrelated file would hang if its file server were down.
-        pipes.iter().any(|(pipe, link)| {
-            fs::read_link(link).is_ok_and(|target| target == self.stdin)
-                && pipe_at(&self.process.join("fd/0")) == Some(*pipe)
-        })
-    }
-}
-
-/// Returns each process whose stdin can be seen, except the `excluded` processes.
-fn readers(excluded: &BTreeSet<PathBuf>) -> Vec<Reader> {
+/// Returns the stdin and the `/proc` directory of each process whose stdin is a pipe, except the `excluded` processes.
+fn pipe_readers(excluded: &BTreeSet<PathBuf>) -> Vec<(Pipe, PathBuf)> {
     let readable_entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     readable_entries
         .map(|entry| entry.path())
         .filter(|process| !excluded.contains(process))
-        .filter_map(|process| {
-            let stdin = fs::read_link(process.join("fd/0")).ok()?;
-            Some(Reader { process, stdin })
-        })
+        .filter_map(|process| Some((pipe_at(&process.join("fd/0"))?, process)))
         .collect()
 }
 
@@ -173,7 +156,21 @@ fn awaits_child(process: &Path) -> bool {
 }
 
 fn pipe_at(descriptor: &Path) -> Option<Pipe> {
+    #[cfg(target_os = "linux")]
+    if is_other_file(descriptor) {
+        return None;
+    }
+
     pipe(&fs::metadata(descriptor).ok()?)
+}
+
+/// Whether the kernel's cache shows that `descriptor` is no pipe. Asking its file server would hang if that is down.
+#[cfg(target_os = "linux")]
+fn is_other_file(descriptor: &Path) -> bool {
+    use rustix::fs::{AtFlags, CWD, FileType, StatxFlags, statx};
+
+    let cached = statx(CWD, descriptor, AtFlags::STATX_DONT_SYNC, StatxFlags::TYPE);
+    cached.is_ok_and(|file| FileType::from_raw_mode(file.stx_mode.into()) != FileType::Fifo)
 }
 
 fn with_pipe(descriptor: PathBuf) -> Option<(Pipe, PathBuf)> {

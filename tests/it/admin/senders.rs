@@ -55,7 +55,7 @@ fn wait_does_not_wait_for_a_sender_that_it_feeds() {
         feed filtered | cat | new_task --file -
         mkfifo fifo; new_task --file fifo & sender=$!
         feed named > fifo; wait $sender
-        mkfifo before; cat < before | new_task --file - & sender=$!
+        mkfifo before; ln before linked; cat < linked | new_task --file - & sender=$!
         feed both > before; wait $sender
         cat filtered named both; kill $worker; wait; worker delete --yes >&2";
     let output = shell.run(script);

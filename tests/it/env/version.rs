@@ -82,11 +82,9 @@ pub fn may_cut_power() -> bool {
 
 /// Whether this user may mount a file system through FUSE, in a namespace.
 pub fn may_mount_fuse() -> bool {
-    let may = std::fs::File::open("/dev/fuse").is_ok();
-    if !may {
-        tell("left out on this machine: /dev/fuse cannot be opened");
-    }
-    may && may_unshare(&["--mount"])
+    let mount =
+        "mount -ci -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 trial /tmp 3<> /dev/fuse";
+    may_unshare(&["--mount", "sh", "-c", mount])
 }
 
 /// Whether the tests run as root, and so can act as other users.
