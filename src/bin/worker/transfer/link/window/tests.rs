@@ -149,6 +149,6 @@ fn outputs_fill_their_direction_while_inputs_fill_the_other() {
 
         fill(&mut ends, start, HEAD_START);
         ends[0].assert_filled(DURATION, min_share);
-        ends[1].assert_filled(DURATION - HEAD_START, min_share);
+        ends[1].assert_filled(DURATION.saturating_sub(HEAD_START), min_share);
     }
 }
