@@ -32,6 +32,23 @@ fn an_input_goes_to_a_host_where_it_and_its_output_fit_at_no_cost_in_attempts() 
 }
 
 #[test]
+fn an_output_that_does_not_fit_waits_for_a_host_that_is_still_connecting() {
+    let Some(fleet) = fleet_of(&[("small", "600k"), ("roomy", "100m")]) else {
+        return;
+    };
+    fleet.script("job", r#"cp "$1" "$2" || { touch $BOARD/full; exit 1; }"#);
+    fleet.link("roomy").to_host.stall_after(0);
+
+    let run = fleet
+        .start("run -S small,roomy --transfer --retries 0 --output out/{} ./job {} {out} ::: 1");
+    fleet.wait_for_post("full");
+    fleet.link("roomy").to_host.release();
+
+    run.ended().expect(0).says("1 done");
+    fleet.sh("cmp 1 out/1");
+}
+
+#[test]
 fn inputs_take_turns_on_a_small_disk_and_one_that_fits_nowhere_fails_alone() {
     let Some(fleet) = fleet_of(&[("a", "1m")]) else {
         return;

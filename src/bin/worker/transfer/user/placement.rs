@@ -50,8 +50,9 @@ impl Exchange<'_> {
 
     /// Whether this exchange's command, which has run out of room, can get more.
     pub(super) fn grant_more_room(&self) -> bool {
-        self.ticket
-            .is_some_and(|ticket| lock(&self.server.dispatch).grant_more_room(ticket))
+        self.ticket.is_some_and(|ticket| {
+            lock(&self.server.dispatch).grant_more_room(ticket, Instant::now())
+        })
     }
 
     /// Tells the dispatch that this exchange's input no longer takes room on its host.

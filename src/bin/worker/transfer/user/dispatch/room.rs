@@ -24,6 +24,7 @@ pub enum Admission {
 impl Dispatch {
     /// Decides whether the files of the input with this `ticket` may travel now.
     pub fn admit(&mut self, ticket: Ticket, now: Instant) -> Admission {
+        self.reduce_grant(ticket, now);
         let Some((host, input)) = self.find(ticket) else {
             return Admission::Elsewhere;
         };
@@ -44,6 +45,15 @@ impl Dispatch {
             }
         }
         admission
+    }
+
+    /// Lets the room that was granted to the input of `ticket` lapse with the hosts that could have given it.
+    fn reduce_grant(&mut self, ticket: Ticket, now: Instant) {
+        let most_room = self.most_room(now);
+        let position = self.find(ticket).map(|(_, input)| input.position);
+        if let Some(granted) = position.and_then(|position| self.needs.get_mut(&position)) {
+            *granted = most_room.min(*granted);
+        }
     }
 
     fn judge(&self, host: &Host, input: &Input, now: Instant) -> Admission {
@@ -95,19 +105,8 @@ impl Dispatch {
 
     /// Judges an input that needs more room than its host ever has.
     fn judge_misfit(&self, need: u64, now: Instant) -> Admission {
-        let heard_of = self
-            .hosts
-            .values()
-            .filter(|host| host.status.is_some())
-            .count();
-        let may_have_more_hosts = match self.other_hosts {
-            OtherHosts::Listed(count) => heard_of < count && now < self.started_at + ABSENCE,
-            OtherHosts::Unknown => true,
-        };
-
-        let recently_lost = self.lost.iter().filter(|(_, at)| now < *at + ABSENCE);
-        let most_room = recently_lost.fold(self.most_room(), |most, (room, _)| most.max(*room));
-        if may_have_more_hosts || need <= most_room {
+        let most_room = self.most_room(now);
+        if need <= most_room || matches!(self.other_hosts, OtherHosts::Unknown) {
             Admission::Elsewhere
         } else {
             Admission::TooLarge(most_room)
@@ -115,7 +114,7 @@ impl Dispatch {
     }
 
     /// Notes that the command of `ticket` has run out of room. Returns whether some host can give it more.
-    pub fn grant_more_room(&mut self, ticket: Ticket) -> bool {
+    pub fn grant_more_room(&mut self, ticket: Ticket, now: Instant) -> bool {
         let Some((host, input)) = self.find(ticket) else {
             return false;
         };
@@ -126,7 +125,7 @@ impl Dispatch {
 
         // Each grant is larger than the last, so an input cannot get them for ever.
         let had = host.best_room.saturating_sub(taken).max(self.need(input));
-        let more = had.saturating_add(had / 4 + 1).min(self.most_room());
+        let more = had.saturating_add(had / 4 + 1).min(self.most_room(now));
         if more <= had {
             return false;
         }
@@ -150,21 +149,26 @@ impl Dispatch {
         needed <= host.room(self.base_size)
     }
 
-    fn most_room(&self) -> u64 {
-        self.hosts
-            .values()
-            .map(|host| host.best_room)
-            .max()
-            .unwrap_or(0)
+    /// Returns the most room of any host, including those that may soon be back. While a listed host has yet to connect,
+    /// there is no known limit.
+    fn most_room(&self, now: Instant) -> u64 {
+        let heard_of = self.hosts.values().filter(|host| host.status.is_some());
+        if let OtherHosts::Listed(count) = self.other_hosts {
+            if heard_of.count() < count && now < self.started_at + ABSENCE {
+                return u64::MAX;
+            }
+        }
+
+        let connected = self.hosts.values().map(|host| host.best_room);
+        let recently_lost = self.lost.iter().filter(|(_, at)| now < *at + ABSENCE);
+        let rooms = connected.chain(recently_lost.map(|(room, _)| *room));
+        rooms.max().unwrap_or(0)
     }
 
-    /// Returns the room without which `input` cannot run. A grant lapses with the hosts that could honour it.
+    /// Returns the room without which `input` cannot run.
     fn need(&self, input: &Input) -> u64 {
-        let granted = self
-            .needs
-            .get(&input.position)
-            .map_or(0, |need| self.most_room().min(*need));
-        granted.max(input.size)
+        let granted = self.needs.get(&input.position).copied();
+        granted.unwrap_or(0).max(input.size)
     }
 
     /// Returns the room that `input` is likely to take. Until an output has returned, it counts as large as its input.

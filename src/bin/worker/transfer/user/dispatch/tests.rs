@@ -108,13 +108,37 @@ fn a_command_without_room_gets_more_only_while_some_host_has_clearly_more() {
     let large = rig.host(8 * MB);
 
     let (ticket, _) = rig.ask(small, 1, MB);
-    assert!(rig.dispatch.grant_more_room(ticket));
+    assert!(rig.dispatch.grant_more_room(ticket, rig.now));
     rig.dispatch.remove(ticket);
     assert_eq!(rig.ask(small, 1, MB).1, Admission::Elsewhere);
 
     let (ticket, admission) = rig.ask(large, 1, MB);
     assert_eq!(admission, Admission::Send);
-    assert!(!rig.dispatch.grant_more_room(ticket));
+    assert!(!rig.dispatch.grant_more_room(ticket, rig.now));
+}
+
+#[test]
+fn a_command_without_room_waits_a_minute_for_a_host_that_is_connecting_or_lost() {
+    for was_connected in [false, true] {
+        let mut rig = Rig::new(2);
+        let small = rig.host(5 * MB);
+        if was_connected {
+            let large = rig.host(8 * MB);
+            rig.pass(100.0);
+            rig.dispatch.disconnect(large, rig.now);
+        }
+
+        let (ticket, _) = rig.ask(small, 1, MB);
+        assert!(rig.dispatch.grant_more_room(ticket, rig.now));
+        rig.dispatch.remove(ticket);
+
+        let (ticket, admission) = rig.ask(small, 1, MB);
+        assert_eq!(admission, Admission::Elsewhere);
+
+        rig.pass(61.0);
+        assert_eq!(rig.dispatch.admit(ticket, rig.now), Admission::Send);
+        assert!(!rig.dispatch.grant_more_room(ticket, rig.now));
+    }
 }
 
 /// Returns a rig with a host that waits for the files of three inputs, and an idle host that wants `wanted` inputs.
