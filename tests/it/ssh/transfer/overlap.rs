@@ -42,10 +42,14 @@ fn only_a_running_command_holds_a_slot() {
     let Some(fleet) = fleet_of(&["a"]) else {
         return;
     };
+    // The first output returns for longer than the test waits to see that.
+    let enlarge = r#"[ "$1" != 1 ] || head -c 15000000 /dev/urandom >> "$2""#;
+    fleet.script("job", &format!("{JOB}\n{enlarge}"));
+
     let run = start_until_all_have_arrived(&fleet, "");
     assert_eq!(ran(&fleet), "1 1\n");
 
-    fleet.link("a").slow_down(20_000);
+    fleet.link("a").slow_down(200_000);
     fleet.post("go-1");
     env::wait_until("a return beside a command", || {
         let status = fleet.worker("status --job last").stdout;
