@@ -69,7 +69,7 @@ fn wait_ignores_a_process_whose_stdin_is_on_a_dead_file_server() {
     }
     let mut shell = Shell::new();
 
-    // Nobody answers the requests to this mount, so a look at any of its files hangs.
+    // The mount `dead` has no FUSE server, so `stat` on any of its files hangs.
     let script = r#"
         new_task --quiet ready; worker --quiet --exit-when-empty -- true; mkdir dead
         hold='import os, signal; os.dup2(os.open("dead", os.O_PATH), 0); print(flush=True); signal.pause()'
@@ -169,7 +169,7 @@ fn wait_in_a_pipeline_finds_a_starting_sender_of_another_user() {
     }
     let mut shell = Shell::new();
 
-    // That user may read the pipe, but not open it again. The sender blocks on its `--unsent` file, as above.
+    // The sender's user may read the pipe, but not open it again. The sender blocks until `unsent` has a reader.
     let script = r#"
         export TASK_HISTORY=1
         worker --quiet -- sh -c 'echo "$(cat)" >> log' & worker=$!

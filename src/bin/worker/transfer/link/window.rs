@@ -87,7 +87,7 @@ impl Window {
     fn period(&self) -> Duration {
         let period = PERIOD.max(self.shortest_round_trip.unwrap_or_default() * 2);
 
-        // The other end's own limit allows no longer lag, so more means that its clock is wrong.
+        // The other end's window keeps the lag to about one period. The cap limits the harm of a clock that jumps.
         period + self.lag.min(period)
     }
 
