@@ -1,30 +1,30 @@
-//! Data that the releases from 38230b5 to 49132a37 stored in queues and files must stay readable.
+//! Data that the releases up to 0.8.0 stored in queues and files must stay readable.
 //!
 //! The fixtures were read from those releases' queues; only the delays are shorter.
 
 /// Cancellations, batch IDs and replayed tasks, which f87a397 was the first release to store.
-mod cancellations;
+mod format_3;
 
-/// Groups, histories, indexes, pauses and further headers, as 7be5546 stored them.
-mod release_7be5546;
+/// Groups, histories, indexes, pauses and further headers, as 0.2.0 stored them.
+mod release_0_2;
 
-/// Marked groups, records of running senders and the lasting index of results, as f8f11ecc (0.3.0) stored them.
-mod release_f8f11ecc;
+/// Marked groups, records of running senders and the lasting index of results, as 0.3.0 stored them.
+mod release_0_3;
 
-/// A run's record, success log and held output, as 2f9f61dc (0.4.0) stored them.
-mod release_2f9f61dc;
+/// A run's record, success log and held output, as 0.4.0 stored them.
+mod release_0_4;
 
-/// A run's ledger, shell line and lists, as 81646b30 (0.5.0) stored them.
-mod release_81646b30;
+/// A run's ledger, shell line and lists, as 0.5.0 stored them.
+mod release_0_5;
 
-/// A named run's digests, second list, failed input and held output, as 9fa47e46 (0.6.0) stored them.
-mod release_9fa47e46;
+/// A named run's digests, second list, failed input and held output, as 0.6.0 stored them.
+mod release_0_6;
 
-/// A killed attempt, an output without a stamp, and two jobs of one line, as 885bc159 (0.7.0) stored them.
-mod release_885bc159;
+/// A killed attempt, an output without a stamp, and two jobs of one line, as 0.7.0 stored them.
+mod release_0_7;
 
-/// Stamps, a blocked attempt, file digests and a killed job with `--transfer`, as 49132a37 (0.8.0) stored them.
-mod release_49132a37;
+/// Stamps, a blocked attempt, file digests and a killed job with `--transfer`, as 0.8.0 stored them.
+mod release_0_8;
 
 use crate::env::{self, Admin, Ended, Scratch, send_and_wait, sh, spawn, words, worker_with};
 use amiquip::{AmqpProperties, AmqpValue, FieldTable};
@@ -197,7 +197,7 @@ fn tasks_are_done_and_dead_letters_listed_dropped_and_replayed() {
 }
 
 #[test]
-fn results_of_dd2f41a_are_collected() {
+fn results_of_format_2_are_collected() {
     check_results([
         r#"{"begun":true}"#,
         r#"{"sent":"1-4","begun":true,"closed":true}"#,
@@ -205,7 +205,7 @@ fn results_of_dd2f41a_are_collected() {
 }
 
 #[test]
-fn results_of_f87a397_are_collected() {
+fn results_of_format_3_are_collected() {
     check_results([
         r#"{"sent":"","done":"","failed":"","begun":true,"closed":false}"#,
         r#"{"sent":"1-4","done":"","failed":"","begun":true,"closed":true}"#,

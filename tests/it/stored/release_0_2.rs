@@ -1,8 +1,8 @@
-//! Groups, histories, indexes, pauses and further headers, as 7be5546 stored them.
+//! Groups, histories, indexes, pauses and further headers, as 0.2.0 stored them.
 //!
 //! The fixtures were read from that release's queues; only the paths are shorter.
 
-use super::cancellations::{announce_stream, persistent, text};
+use super::format_3::{announce_stream, persistent, text};
 use super::{administer, stored};
 use crate::env::{self, Admin, indexes, sh, worker_with};
 use amiquip::{Connection, FieldTable, Publish};

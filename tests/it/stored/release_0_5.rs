@@ -1,8 +1,8 @@
-//! A job of `worker run -k` with a shell line and two lists that was killed, as 81646b30 (0.5.0) stored it.
+//! A job of `worker run -k` with a shell line and two lists that was killed, as 0.5.0 stored it.
 //!
 //! The fixtures were read from that release's files and queue; only the names and the command differ.
 
-use super::release_2f9f61dc::job_directory;
+use super::release_0_4::job_directory;
 use super::stored;
 use crate::run::User;
 use serde_json::json;

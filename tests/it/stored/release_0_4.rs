@@ -1,4 +1,4 @@
-//! A job of `worker run -k` that was killed, as 2f9f61dc (0.4.0) stored it.
+//! A job of `worker run -k` that was killed, as 0.4.0 stored it.
 //!
 //! The fixtures were read from that release's files and queue; only the names and the command differ.
 

@@ -1,8 +1,8 @@
-//! Marked groups, records of running senders and the lasting index of results, as f8f11ecc (0.3.0) stored them.
+//! Marked groups, records of running senders and the lasting index of results, as 0.3.0 stored them.
 //!
 //! The fixtures were read from that release's queues; only the delay is shorter.
 
-use super::release_7be5546::{plain, print};
+use super::release_0_2::{plain, print};
 use super::stored;
 use crate::env::{self, Admin, indexes};
 use serde_json::json;

@@ -1,8 +1,8 @@
-//! A named job that was started through a symbolic link, and killed during its second list, as 9fa47e46 (0.6.0) stored it.
+//! A named job that was started through a symbolic link, and killed during its second list, as 0.6.0 stored it.
 //!
 //! The fixtures were read from that release's files and queues; only the names and the paths differ.
 
-use super::release_2f9f61dc::job_directory;
+use super::release_0_4::job_directory;
 use super::stored;
 use crate::env::Admin;
 use crate::run::User;

@@ -1,9 +1,9 @@
-//! Stamped outputs, a blocked attempt, a ledger with file digests, and a killed job with `--transfer`, as 49132a37 (0.8.0)
+//! Stamped outputs, a blocked attempt, a ledger with file digests, and a killed job with `--transfer`, as 0.8.0
 //! stored them.
 //!
 //! The fixtures were read from that release's files; only the names and the working directory differ.
 
-use super::release_885bc159::{create_job, host, write_numbers};
+use super::release_0_7::{create_job, host, write_numbers};
 use super::stored;
 use crate::env::Admin;
 use crate::run::User;

@@ -1,9 +1,9 @@
-//! A job with `--output` that was killed, and two jobs of one command line, as 885bc159 (0.7.0) stored them.
+//! A job with `--output` that was killed, and two jobs of one command line, as 0.7.0 stored them.
 //!
 //! The fixtures were read from that release's files and queues; only the names, the working directory and the times of
 //! the files differ.
 
-use super::release_2f9f61dc::job_directory;
+use super::release_0_4::job_directory;
 use super::stored;
 use crate::env::Admin;
 use crate::run::User;
