@@ -1,60 +1,58 @@
 //! Real brokers: one that the tests share, and private ones for tests that break theirs.
 
-use super::{HeavyTest, Scratch, root, unique};
-use std::os::unix::process::CommandExt as _;
+use super::instance::{Instance, Settings, broker_script, describe, end_tests, last_line};
+use super::{HeavyTest, Scratch, root};
+use std::io::{self, Write as _};
 use std::path::PathBuf;
-use std::process::{Command, Output, Stdio};
-use std::sync::{Mutex, OnceLock};
+use std::process::Output;
+use std::sync::{Arc, LazyLock, Mutex, Weak};
 use std::thread;
+
+const TLS_OPTIONS: [&str; 2] = ["--management", "--tls"];
 
 /// A RabbitMQ node.
 pub struct Broker {
     /// The broker's AMQP URL.
     pub url: String,
-    /// The name for `scripts/broker`, if the broker is private.
-    name: Option<String>,
-    /// The extra configuration, if another test may reuse the broker.
-    settings: Option<[String; 2]>,
+    /// `None` for the broker in `AMQP_URL`.
+    instance: Option<Arc<Instance>>,
+    reuse: Reuse,
     turn: Option<HeavyTest>,
 }
 
-/// Private brokers available for reuse. Starting one takes four seconds of CPU time.
-static IDLE: Mutex<Vec<Broker>> = Mutex::new(Vec::new());
+/// How other tests may use a broker.
+enum Reuse {
+    Never,
+    /// One test at a time, if it wants these settings.
+    InTurn(Settings),
+    /// Several tests at once.
+    Together,
+}
 
-/// The broker that tests share: the one of `AMQP_URL`, or the one that `scripts/broker` runs.
+/// The broker that tests share. The first call starts it, unless `AMQP_URL` names a broker.
 pub fn shared() -> &'static Broker {
-    static SHARED: OnceLock<Broker> = OnceLock::new();
-    SHARED.get_or_init(|| {
-        let output = script(None, &["url"]);
-        let url = last_line(&output);
-        assert!(
-            output.status.success() && url.starts_with("amqp"),
-            "these tests need a RabbitMQ broker, and there is none.\n\
-             Run scripts/test, which brings one up and runs the tests; or run scripts/broker start \
-             and then cargo test; or set AMQP_URL.\n{}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        Broker::at(url, None)
-    })
+    static SHARED: LazyLock<Broker> = LazyLock::new(|| {
+        let broker = match std::env::var("AMQP_URL") {
+            Ok(url) if !url.is_empty() => Broker::external(url),
+            _ => Instance::start(&[]).map(|instance| Broker::of(instance, Reuse::Never)),
+        };
+        broker.unwrap_or_else(|output| end_tests(&format!("the tests have no broker: {output}")))
+    });
+    &SHARED
 }
 
 impl Broker {
     /// A broker for this test's exclusive use, with additions to its `rabbitmq.conf` and
     /// `advanced.config`. Earlier tests may have left queues in it.
     pub fn private(conf: &str, advanced: &str) -> Self {
-        let settings = Some([conf, advanced].map(str::to_owned));
-        let mut idle = IDLE.lock().unwrap();
-        let found = idle.iter().position(|broker| broker.settings == settings);
-        if let Some(found) = found {
-            return idle.swap_remove(found);
-        }
-        drop(idle);
         let advanced = if advanced.is_empty() { "[]." } else { advanced };
-        let [conf, advanced] = [conf, advanced].map(|content| Scratch::file("settings", content));
-        let options = ["--conf", conf.as_str(), "--advanced", advanced.as_str()];
-        let mut broker = Self::start(&options);
-        broker.settings = settings;
-        broker
+        let settings = [conf, advanced].map(str::to_owned);
+
+        let instance = Instance::take_idle(&settings).unwrap_or_else(|| {
+            let [conf, advanced] = [conf, advanced].map(|text| Scratch::file("settings", text));
+            start(&["--conf", conf.as_str(), "--advanced", advanced.as_str()])
+        });
+        Self::of(instance, Reuse::InTurn(settings))
     }
 
     /// A private broker that repeats a failed move from a delay queue after a second, not three
@@ -66,7 +64,17 @@ impl Broker {
 
     /// A private broker with TLS and the management API. Its `url` starts with `amqps://`.
     pub fn with_tls() -> Self {
-        Self::start(&["--management", "--tls"])
+        Self::of(start(&TLS_OPTIONS), Reuse::Never)
+    }
+
+    /// Like [`Self::with_tls`], but other tests use the broker at the same time.
+    pub(super) fn shared_with_tls() -> Self {
+        static RUNNING: Mutex<Weak<Instance>> = Mutex::new(Weak::new());
+        let mut running = RUNNING.lock().unwrap();
+
+        let instance = running.upgrade().unwrap_or_else(|| start(&TLS_OPTIONS));
+        *running = Arc::downgrade(&instance);
+        Self::of(instance, Reuse::Together)
     }
 
     /// A private cluster of three nodes, with additions to their `rabbitmq.conf`. Its `url` lists
@@ -74,15 +82,17 @@ impl Broker {
     pub fn cluster(conf: &str) -> Self {
         let conf = Scratch::file("settings", conf);
         let turn = HeavyTest::begin();
-        let mut cluster = Self::start(&["--cluster", "3", "--conf", conf.as_str()]);
+        let instance = start(&["--cluster", "3", "--conf", conf.as_str()]);
+
+        let mut cluster = Self::of(instance, Reuse::Never);
         cluster.turn = Some(turn);
         cluster
     }
 
     /// Runs `scripts/broker VERB` for a node of a cluster, counted from 1.
     pub fn script_for_node(&self, number: u32, verb: &str) {
-        let node = format!("{}-{number}", self.name.as_deref().unwrap());
-        let output = script(Some(&node), &[verb]);
+        let node = format!("{}-{number}", self.name().unwrap());
+        let output = broker_script(Some(&node)).arg(verb).output().unwrap();
         assert!(output.status.success(), "{}", describe(&output));
     }
 
@@ -95,34 +105,48 @@ impl Broker {
         .map(|arguments| last_line(&self.run(arguments)))
     }
 
-    fn start(options: &[&str]) -> Self {
-        // `scripts/test` stops leftover brokers whose names start with `test-`.
-        let name = unique("node").replace("it-", "test-");
-        let output = script(Some(&name), &[&["start"], options].concat());
-        let printed = describe(&output);
-        assert!(output.status.success(), "no private broker: {printed}");
-        stop_with_the_tests(&name);
-        Self::at(last_line(&output), Some(name))
-    }
-
-    fn at(url: String, name: Option<String>) -> Self {
-        let settings = None;
+    fn of(instance: Arc<Instance>, reuse: Reuse) -> Self {
         Self {
-            url,
-            name,
-            settings,
+            url: instance.url.clone(),
+            instance: Some(instance),
+            reuse,
             turn: None,
         }
     }
 
+    /// The broker in `AMQP_URL`, if it responds.
+    fn external(url: String) -> Result<Self, String> {
+        let note =
+            "note: the tests use the broker in AMQP_URL; unset it, and they start their own\n";
+        io::stderr().write_all(note.as_bytes()).unwrap();
+
+        let output = broker_script(None).arg("status").output().unwrap();
+        if !output.status.success() {
+            return Err(describe(&output));
+        }
+
+        Ok(Self {
+            url,
+            instance: None,
+            reuse: Reuse::Never,
+            turn: None,
+        })
+    }
+
+    fn name(&self) -> Option<&str> {
+        Some(&self.instance.as_ref()?.name)
+    }
+
     /// A handle for this broker's non-TLS port.
     pub fn plain(&self) -> Self {
-        Self::at(last_line(&self.run(&["url"])), self.name.clone())
+        let mut plain = Self::of(self.instance.clone().unwrap(), Reuse::Never);
+        plain.url = last_line(&self.run(&["url"]));
+        plain
     }
 
     /// The directory with its certificates.
     pub fn certificates(&self) -> PathBuf {
-        let name = self.name.as_deref().unwrap();
+        let name = self.name().unwrap();
         root().join("target/brokers").join(name).join("tls")
     }
 
@@ -255,57 +279,31 @@ impl Broker {
     }
 
     fn run(&self, arguments: &[&str]) -> Output {
-        script(self.name.as_deref(), arguments)
+        broker_script(self.name()).args(arguments).output().unwrap()
     }
 }
 
 impl Drop for Broker {
     fn drop(&mut self) {
-        if self.settings.is_some() && !thread::panicking() {
-            let broker = std::mem::replace(self, Self::at(String::new(), None));
-            IDLE.lock().unwrap().push(broker);
+        let Some(instance) = self.instance.take() else {
+            return;
+        };
+
+        match &self.reuse {
+            // A failed test may have left its broker frozen or dead.
+            Reuse::InTurn(settings) if !thread::panicking() => instance.release(settings.clone()),
+            Reuse::Together => instance.linger(),
+            Reuse::InTurn(_) | Reuse::Never => {}
         }
     }
+}
+
+fn start(options: &[&str]) -> Arc<Instance> {
+    Instance::start(options).unwrap_or_else(|output| panic!("no private broker: {output}"))
 }
 
 /// `text` as an Erlang binary, which needs no escaping.
 fn binary(text: &str) -> String {
     let bytes: Vec<String> = text.bytes().map(|byte| byte.to_string()).collect();
     format!("<<{}>>", bytes.join(","))
-}
-
-/// Starts a watchdog that stops the broker when this process exits or is killed.
-fn stop_with_the_tests(name: &str) {
-    let mut command = Command::new("sh");
-    command.args(["-c", "read -r _; exec \"$0\" stop"]);
-    command.arg(root().join("scripts/broker"));
-    command.env_remove("AMQP_URL").env("BROKER_NAME", name);
-    command.stdout(Stdio::null()).stderr(Stdio::null());
-    // The watchdog waits for EOF on stdin. Its own process group shields it from Ctrl+C.
-    command.process_group(0).stdin(Stdio::piped());
-    Box::leak(Box::new(command.spawn().unwrap()));
-}
-
-/// Runs `scripts/broker` for the shared broker, or for the private one of this name.
-fn script(private: Option<&str>, arguments: &[&str]) -> Output {
-    let mut command = Command::new(root().join("scripts/broker"));
-    command.args(arguments);
-    if let Some(name) = private {
-        command.env_remove("AMQP_URL").env("BROKER_NAME", name);
-    }
-    command.output().unwrap()
-}
-
-fn last_line(output: &Output) -> String {
-    let text = String::from_utf8_lossy(&output.stdout);
-    text.lines().last().unwrap_or_default().to_owned()
-}
-
-fn describe(output: &Output) -> String {
-    format!(
-        "{}\n{}{}",
-        output.status,
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    )
 }

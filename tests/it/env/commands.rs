@@ -82,6 +82,24 @@ pub fn send_and_wait(broker: &Broker, queue: &str, arguments: &[&str]) -> Runnin
     running
 }
 
+/// `inner` as the last arguments of `wrapper`, with the environment and the directory of `inner`, and without stdin.
+pub fn wrapped(wrapper: &[&str], inner: &Command) -> Command {
+    let mut command = Command::new(wrapper[0]);
+    command.args(&wrapper[1..]).stdin(Stdio::null());
+    command.arg(inner.get_program()).args(inner.get_args());
+
+    for (name, value) in inner.get_envs() {
+        match value {
+            Some(value) => command.env(name, value),
+            None => command.env_remove(name),
+        };
+    }
+    if let Some(directory) = inner.get_current_dir() {
+        command.current_dir(directory);
+    }
+    command
+}
+
 /// Converts a command line to owned strings.
 pub fn words(words: &[&str]) -> Vec<String> {
     words.iter().map(|&word| word.to_owned()).collect()

@@ -1,7 +1,7 @@
 //! Keeps a busy machine from failing tests, and says when it has nearly done so.
 
 use super::version::{require_program, tell};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::thread::{self, ThreadId};
 
@@ -55,20 +55,6 @@ pub fn with_set_up<T>(set_up: &str, mut scenario: impl FnMut() -> Option<T>) -> 
 /// first (`sched_autogroup_enabled`), so the command's threads no longer wait behind those of all other tests.
 pub fn with_own_cpu_share(command: &Command) -> Command {
     require_program("setsid");
-    let mut isolated = Command::new("setsid");
     // Ctrl+C does not reach another session, so the command must end with the test's thread.
-    isolated.args(["setpriv", "--pdeathsig", "KILL"]);
-    isolated.arg(command.get_program()).args(command.get_args());
-    isolated.stdin(Stdio::null());
-
-    for (name, value) in command.get_envs() {
-        match value {
-            Some(value) => isolated.env(name, value),
-            None => isolated.env_remove(name),
-        };
-    }
-    if let Some(directory) = command.get_current_dir() {
-        isolated.current_dir(directory);
-    }
-    isolated
+    super::wrapped(&["setsid", "setpriv", "--pdeathsig", "KILL"], command)
 }

@@ -3,12 +3,14 @@
 mod admin;
 mod asked;
 pub mod broker;
+mod cleanup;
 mod commands;
 mod ended;
 pub mod fake;
 mod gate;
 mod http;
 pub mod indexes;
+mod instance;
 mod lines;
 mod load;
 mod long_way;
@@ -25,10 +27,14 @@ pub mod watch;
 pub use admin::{Admin, Kind};
 pub use asked::Answer;
 pub use broker::{Broker, shared};
-pub use commands::{command, new_task, on, piped, send_and_wait, sh, words, worker, worker_with};
+pub use cleanup::Cleanup;
+pub use commands::{
+    command, new_task, on, piped, send_and_wait, sh, words, worker, worker_with, wrapped,
+};
 pub use ended::Ended;
 pub use gate::Gate;
 pub use http::Http;
+pub use instance::{broker_script, require_rabbitmq};
 pub use load::{HeavyTest, with_own_cpu_share, with_set_up};
 pub use long_way::LatencyProxy;
 pub use proxy::Proxy;

@@ -3,7 +3,6 @@
 use super::{Broker, root, unique};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::OnceLock;
 
 /// The files that `scripts/certificates` generates.
 pub struct Certificates(PathBuf);
@@ -38,9 +37,8 @@ pub struct Tls(pub Broker);
 
 impl Tls {
     /// The TLS broker that tests share.
-    pub fn shared() -> &'static Self {
-        static SHARED: OnceLock<Tls> = OnceLock::new();
-        SHARED.get_or_init(|| Self(Broker::with_tls()))
+    pub fn shared() -> Self {
+        Self(Broker::shared_with_tls())
     }
 
     /// The path of one of its certificates and keys.

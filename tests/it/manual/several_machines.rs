@@ -2,7 +2,6 @@
 
 use super::guide::SBATCH;
 use crate::env;
-use crate::private_broker::require_rabbitmq;
 use std::fs;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -65,7 +64,7 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
     if !env::may_unshare(&NAMESPACES) {
         return;
     }
-    require_rabbitmq();
+    env::require_rabbitmq();
     let _turn = env::HeavyTest::begin();
 
     let mut script = PREPARATION.to_owned() + SBATCH;

@@ -1,13 +1,25 @@
 //! `scripts/try`, with the README's first job.
 
-use crate::env::{self, Ended};
+use crate::env::{self, Cleanup, Ended, broker_script};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// The name of a private broker, which is deleted on drop.
-struct TryBroker(String);
+/// A private broker, which is deleted on drop.
+struct TryBroker {
+    name: String,
+    _stop: Cleanup,
+}
 
 impl TryBroker {
+    fn new() -> Self {
+        env::require_rabbitmq();
+        let name = format!("test-try-{}", std::process::id());
+        Self {
+            _stop: Cleanup::new(broker_script(Some(&name)).arg("stop")),
+            name,
+        }
+    }
+
     fn run(&self, directory: &Path, line: &str) -> Ended {
         let state = tempfile::tempdir().unwrap();
         let mut command = Command::new(env::root().join("scripts/try"));
@@ -15,7 +27,7 @@ impl TryBroker {
             .arg(line)
             .current_dir(directory)
             .env("BIN_DIR", env::bin_dir())
-            .env("TRY_BROKER", &self.0)
+            .env("TRY_BROKER", &self.name)
             .env("CHECKOUT", env::root())
             .env("XDG_STATE_HOME", state.path())
             .env("AMQP_URL", "to be replaced")
@@ -25,17 +37,9 @@ impl TryBroker {
         running.ended()
     }
 
-    fn succeeds(&self, verb: &str) -> bool {
-        let mut command = Command::new(env::root().join("scripts/broker"));
-        command.args([verb, "--name", &self.0]);
-        let output = command.env_remove("AMQP_URL").output();
+    fn is_running(&self) -> bool {
+        let output = broker_script(Some(&self.name)).arg("status").output();
         output.unwrap().status.success()
-    }
-}
-
-impl Drop for TryBroker {
-    fn drop(&mut self) {
-        self.succeeds("stop");
     }
 }
 
@@ -48,13 +52,13 @@ fn job_in_readme() -> String {
 
 #[test]
 fn a_line_runs_on_a_private_broker_that_keeps_its_tasks() {
-    let broker = TryBroker(format!("test-try-{}", std::process::id()));
+    let broker = TryBroker::new();
     // The inner call shares the broker, and must leave it running.
     let line = r#""$CHECKOUT/scripts/try" new_task -q kept 'a b' && new_task -q kept c && exit 7"#;
     let first = broker.run(env::root(), &format!("{} && {line}", job_in_readme()));
     let first = first.expect(7);
     assert!(first.stdout.contains(" docs/tutorial.md\n"), "{first}");
-    assert!(!broker.succeeds("status"), "the broker is still running");
+    assert!(!broker.is_running(), "the broker is still running");
 
     let directory = tempfile::tempdir().unwrap();
     let line = "worker -q kept --quiet --exit-when-empty -- touch {} && ls";

@@ -1,7 +1,6 @@
 //! `worker broker`, with the installed RabbitMQ.
 
-use super::owner::{START_DEADLINE, USUAL_LIMIT, worker_under};
-use super::require_rabbitmq;
+use super::owner::{START_DEADLINE, USUAL_LIMIT, stop_afterwards, worker_under};
 use crate::env::{self, Ended, Running};
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -15,6 +14,7 @@ use tempfile::TempDir;
 
 /// A state directory, whose broker is stopped on drop.
 struct Home {
+    _stop: env::Cleanup,
     state: TempDir,
     _turn: env::HeavyTest,
 }
@@ -22,8 +22,10 @@ struct Home {
 impl Home {
     fn new() -> Self {
         let state = tempfile::Builder::new().prefix("a home ü").tempdir();
+        let state = state.unwrap();
         Self {
-            state: state.unwrap(),
+            _stop: stop_afterwards(state.path()),
+            state,
             _turn: env::HeavyTest::begin(),
         }
     }
@@ -77,12 +79,6 @@ impl Home {
     }
 }
 
-impl Drop for Home {
-    fn drop(&mut self) {
-        self.run(&["stop"]);
-    }
-}
-
 fn on(name: &str, url: &str, arguments: &[&str]) -> Ended {
     let mut command = env::on(name, url.trim(), "kept");
     command.arg("--quiet").args(arguments);
@@ -92,7 +88,7 @@ fn on(name: &str, url: &str, arguments: &[&str]) -> Ended {
 /// One test covers the whole life, because each start costs four seconds of CPU time.
 #[test]
 fn a_private_broker_keeps_its_url_and_tasks() {
-    require_rabbitmq();
+    env::require_rabbitmq();
     let home = Home::new();
     let both = [home.start(&[]), home.start(&[])];
     let [first, second] = both.map(|call| call.ended_within(START_DEADLINE).expect(0));
@@ -193,7 +189,7 @@ fn without_a_supported_rabbitmq_it_says_how_to_install_one() {
     if !env::may_unshare(&NAMESPACES) {
         return;
     }
-    require_rabbitmq();
+    env::require_rabbitmq();
     let old = "mkdir -p plugins/rabbit-3.9.27 sbin; touch sbin/rabbitmq-server";
     for (installation, problem) in [
         (":", "is not installed"),

@@ -20,13 +20,3 @@ mod settings;
 
 /// The fixture: a user with a private broker.
 pub mod owner;
-
-use crate::env;
-use std::process::Command;
-
-/// Installs RabbitMQ if it is missing. The shared broker may be a container or run elsewhere.
-pub fn require_rabbitmq() {
-    let mut setup = Command::new(env::root().join("scripts/setup"));
-    let output = setup.arg("broker").env_remove("AMQP_URL").output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-}

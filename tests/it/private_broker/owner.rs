@@ -1,12 +1,11 @@
 //! A user who has no broker but the private one.
 
-use super::require_rabbitmq;
-use crate::env::{self, Ended, HeavyTest, Running};
+use crate::env::{self, Cleanup, Ended, HeavyTest, Running};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -16,23 +15,24 @@ pub const START_DEADLINE: Duration = Duration::from_secs(180);
 /// The limit on open files that most shells have.
 pub const USUAL_LIMIT: &str = "ulimit -Sn 1024";
 
+/// Where `worker` looks for RabbitMQ in a home directory.
+const HOME_PREFIX: &str = ".local/rabbitmq";
+
 /// `worker`, after the shell has set a `limit`.
 pub fn worker_under(limit: &str) -> Command {
-    let worker = env::command("worker");
-    let mut command = Command::new("sh");
-    command.args(["-ec", &format!(r#"{limit}; exec "$0" "$@""#)]);
-    command.arg(worker.get_program()).stdin(Stdio::null());
-    for (name, value) in worker.get_envs() {
-        match value {
-            Some(value) => command.env(name, value),
-            None => command.env_remove(name),
-        };
-    }
-    command
+    let script = format!(r#"{limit}; exec "$0" "$@""#);
+    env::wrapped(&["sh", "-ec", &script], &env::command("worker"))
+}
+
+/// Stops the private broker in the state directory `state` when the test ends.
+pub fn stop_afterwards(state: &Path) -> Cleanup {
+    let mut stop = env::command("worker");
+    Cleanup::new(stop.args(["broker", "stop"]).env("XDG_STATE_HOME", state))
 }
 
 /// A home and working directory, whose broker is stopped on drop. That is of the series in `BROKER_SERIES`.
 pub struct Owner {
+    _stop: Cleanup,
     home: TempDir,
     /// The shell's commands that set the limit on open files for `worker`.
     pub limit: &'static str,
@@ -41,21 +41,34 @@ pub struct Owner {
 
 impl Owner {
     pub fn new() -> Self {
-        require_rabbitmq();
+        env::require_rabbitmq();
+        let home = tempfile::tempdir_in("/tmp").unwrap();
         let owner = Self {
-            home: tempfile::tempdir_in("/tmp").unwrap(),
+            _stop: stop_afterwards(&home.path().join("state")),
+            home,
             limit: USUAL_LIMIT,
             _turn: HeavyTest::begin(),
         };
-        if let Ok(series) = std::env::var("BROKER_SERIES") {
-            owner.install(&series);
+
+        match std::env::var("BROKER_SERIES") {
+            Ok(series) => owner.install(&series),
+            Err(_) => owner.link_home_installation(),
         }
         owner
     }
 
+    /// Shares the RabbitMQ in the real home directory, which may be the only installation.
+    fn link_home_installation(&self) {
+        let real = Path::new(&std::env::var_os("HOME").unwrap_or_default()).join(HOME_PREFIX);
+        if real.exists() {
+            fs::create_dir(self.path(".local")).unwrap();
+            std::os::unix::fs::symlink(real, self.path(HOME_PREFIX)).unwrap();
+        }
+    }
+
     fn install(&self, series: &str) {
         let mut command = Command::new(env::root().join("scripts/lib/broker-tree"));
-        command.arg(series).arg(self.path(".local/rabbitmq"));
+        command.arg(series).arg(self.path(HOME_PREFIX));
         env::spawn(command).ended().expect(0);
     }
 
@@ -134,11 +147,5 @@ impl Owner {
             .env("RABBITMQ_NODENAME", "work-queue@localhost");
         let ended = env::spawn(command).ended_within(START_DEADLINE).expect(0);
         ended.stdout.split_whitespace().collect()
-    }
-}
-
-impl Drop for Owner {
-    fn drop(&mut self) {
-        self.worker("broker stop");
     }
 }

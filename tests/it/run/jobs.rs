@@ -1,6 +1,6 @@
 use super::User;
 use crate::env::{self, Admin, Terminal};
-use crate::private_broker::require_rabbitmq;
+use crate::private_broker::owner::stop_afterwards;
 use std::fs;
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -293,16 +293,10 @@ fn the_management_api_lists_the_other_queues() {
 
 #[test]
 fn without_a_url_a_job_uses_the_private_broker_and_survives_its_stop() {
-    struct Stop<'a>(&'a User);
-    impl Drop for Stop<'_> {
-        fn drop(&mut self) {
-            self.0.worker("broker stop");
-        }
-    }
-    require_rabbitmq();
+    env::require_rabbitmq();
     let _turn = env::HeavyTest::begin();
     let user = User::new();
-    let _stop = Stop(&user);
+    let _stop = stop_afterwards(&user.path("../state"));
     let private = |mut command: Command| {
         command.env_remove("AMQP_URL");
         env::spawn(command).ended_within(Duration::from_secs(180))

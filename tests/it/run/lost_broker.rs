@@ -1,6 +1,5 @@
 use super::{User, outputs};
 use crate::env::{self, Admin, Ended, Proxy};
-use crate::private_broker::require_rabbitmq;
 use crossbeam_channel::bounded;
 use std::sync::Once;
 use std::time::Duration;
@@ -138,7 +137,7 @@ fn a_job_follows_its_user_to_the_next_node() {
     ];
     const NODE: &str = r#"hostname "$0"; echo "$0" > id; [ ! -e /etc/machine-id ] || mount --bind id /etc/machine-id
 unset AMQP_URL; "$@"; exit"#;
-    require_rabbitmq();
+    env::require_rabbitmq();
     if !env::may_unshare(&NAMESPACES) {
         return;
     }
