@@ -96,7 +96,9 @@ impl Monitoring {
 
         let served = Arc::clone(&endpoints);
         let respond = move |request: &HttpRequest| served.respond(&request.path);
-        spawn("metrics", move || http::serve(&listener, respond))?;
+        spawn("metrics", move || {
+            http::serve(&listener, http::CONNECTION_TIMEOUT, respond)
+        })?;
         report.note(&match bound {
             ListenAddress::Tcp(bound) => format!("metrics are at http://{bound}/metrics"),
             ListenAddress::Unix(path) => format!("metrics are at /metrics of {}", path.display()),

@@ -35,7 +35,7 @@ const EVICTION_DELAY: Duration = Duration::from_millis(100);
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(500);
 
 /// The maximum duration of a connection.
-const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
+pub const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum size of a request.
 const MAX_REQUEST_BYTES: usize = 8 * 1024;
@@ -44,9 +44,11 @@ const MAX_REQUEST_BYTES: usize = 8 * 1024;
 /// socket with unread data resets the connection, which can discard the response.
 const MAX_DRAIN_BYTES: usize = 64 * 1024;
 
-/// Accepts HTTP clients on `listener`, and answers each request with `handler`. Never returns.
+/// Accepts HTTP clients on `listener`, and answers each request with `handler`. A connection lasts at most `timeout`.
+/// Never returns.
 pub fn serve(
     listener: &Socket,
+    timeout: Duration,
     handler: impl Fn(&HttpRequest) -> HttpResponse + Send + Sync + 'static,
 ) {
     let handler = Arc::new(handler);
@@ -83,7 +85,7 @@ pub fn serve(
         let client = thread::Builder::new().name("client".to_owned());
         let spawned = client.spawn(move || {
             // An error is ignored: it affects only this client, and can no longer be reported to it.
-            let _ = serve_client(&socket, &*handler);
+            let _ = serve_client(&socket, timeout, &*handler);
             drop(socket);
             // The notification may be dropped if one is already pending, because the accept loop recounts all clients.
             let _ = notify_finished.try_send(());
@@ -97,9 +99,10 @@ pub fn serve(
 /// Reads one request, writes the response and waits for the client to close.
 fn serve_client(
     mut socket: &Socket,
+    timeout: Duration,
     handler: &impl Fn(&HttpRequest) -> HttpResponse,
 ) -> io::Result<()> {
-    let deadline = Instant::now() + CONNECTION_TIMEOUT;
+    let deadline = Instant::now() + timeout;
     let response = match read_request(socket, deadline)? {
         Received::Request(request) if request.is_head => handler(&request).head(),
         Received::Request(request) => handler(&request).serialize(),
@@ -107,7 +110,7 @@ fn serve_client(
         Received::Closed => return Ok(()),
     };
 
-    socket.set_write_timeout(Some(CONNECTION_TIMEOUT))?;
+    socket.set_write_timeout(Some(timeout))?;
     socket.write_all(response.as_bytes())?;
     socket.shutdown(Shutdown::Write)?;
 
@@ -170,5 +173,28 @@ fn read(mut socket: &Socket, buffer: &mut [u8], deadline: Instant) -> io::Result
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             read => return read,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::{TcpListener, TcpStream};
+
+    #[test]
+    fn a_request_does_not_wait_for_slow_clients_to_time_out() {
+        const NEVER: Duration = Duration::from_secs(1_000_000);
+        const HANG: Duration = Duration::from_secs(60);
+
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        thread::spawn(move || serve(&listener.into(), NEVER, |_| HttpResponse::line(OK, "live")));
+        let _slow = [(); 2 * MAX_CLIENTS].map(|()| TcpStream::connect(address).unwrap());
+
+        let mut probe = TcpStream::connect(address).unwrap();
+        probe.set_read_timeout(Some(HANG)).unwrap();
+        probe.write_all(b"GET / HTTP/1.0\r\n\r\n").unwrap();
+        let response = io::read_to_string(probe).unwrap();
+        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
     }
 }
