@@ -192,18 +192,19 @@ fn running_tasks_are_acknowledged_after_the_consumer_is_cancelled() {
 fn only_the_first_use_of_a_delay_waits_for_its_queue() {
     let broker = env::shared();
     let admin = Admin::with_queue(broker, "delay", Kind::Plain);
-    let times = [1, 2, 3].map(|number| {
-        let started = Instant::now();
-        let body = number.to_string();
-        env::new_task(broker, &admin.queue, &["--delay", "3s", &body]).expect(0);
-        started.elapsed()
-    });
+
     // The first send waits for the new delay queue to reach the disk.
-    let wait = Duration::from_millis(1500);
-    assert!(times[0] >= wait, "{times:?}");
-    assert!(times[1].min(times[2]) < wait, "{times:?}");
+    let started = Instant::now();
+    env::new_task(broker, &admin.queue, &["--delay", "3s", "1"]).expect(0);
+    assert!(started.elapsed() >= Duration::from_millis(1500));
+
+    for body in ["2", "3"] {
+        env::new_task(broker, &admin.queue, &["--delay", "3s", body]).expect(0);
+    }
     admin.wait_for_ready(3);
-    // An existing but empty delay queue costs at most one extra round trip.
+
+    // An existing but empty delay queue costs at most one extra round trip, so it is not taken for a new queue. The
+    // publisher's `waits_only_for_a_newly_declared_queue` shows, under a virtual clock, that it then causes no wait.
     let count = |arguments: &[&str]| {
         let proxy = env::LatencyProxy::to(broker, Duration::from_millis(20));
         let mut command = env::on("new_task", &proxy.url, &admin.queue);

@@ -23,6 +23,8 @@ struct State {
     connections: Mutex<Vec<Weak<Connection>>>,
     /// Whether forwarding is suspended in both directions.
     stalled: AtomicBool,
+    /// The number of the first connection that is held from its start.
+    held_from: Mutex<Option<usize>>,
     /// The delay after each chunk read from the client.
     pause: Duration,
 }
@@ -78,6 +80,16 @@ impl Proxy {
         connection.unwrap().held.store(true, Ordering::SeqCst);
     }
 
+    /// Lets the next connection pass, and holds back everything that the client sends on later ones.
+    pub fn hold_after_next(&self) {
+        *self.state.held_from.lock().unwrap() = Some(self.connections() + 1);
+    }
+
+    /// Lets all future connections pass.
+    pub fn stop_holding(&self) {
+        *self.state.held_from.lock().unwrap() = None;
+    }
+
     /// How many connections there have been.
     pub fn connections(&self) -> usize {
         self.state.connections.lock().unwrap().len()
@@ -116,10 +128,13 @@ impl State {
         for end in [&client, &server] {
             let _ = end.set_nodelay(true);
         }
+
+        let index = self.connections.lock().unwrap().len();
+        let held_from = *self.held_from.lock().unwrap();
         let connection = Arc::new(Connection {
             client,
             server,
-            held: AtomicBool::new(false),
+            held: AtomicBool::new(held_from.is_some_and(|first| index >= first)),
         });
         let known = Arc::downgrade(&connection);
         self.connections.lock().unwrap().push(known);

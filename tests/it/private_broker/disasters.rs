@@ -17,13 +17,17 @@ await_last_sync() { while grep -qs 'internal-syn[c]' /proc/[0-9]*/cmdline; do sl
 const BUSY_DISK: &str = "echo \"$(sed 's/^Dirty:.*/Dirty: 2000000 kB/' ../meminfo)\" > ../meminfo";
 
 /// Starts a new broker, in which the timer whose comment begins with `$1` waits for the Erlang condition `$2`. RabbitMQ
-/// accepts connections before it starts the timers.
+/// accepts connections before it starts the timers. Each round of syncs reports its outcome by creating a directory, which
+/// takes no file descriptor. `await_round` waits for a round that has `failed` or `synced`.
 const LATE_TIMER: &str = r#"start_with_late_timer() {
     worker broker > /dev/null & local starting=$!
     until timers=$(ls state/*/broker/*/timers.erl 2> /dev/null) && [ -s $timers ]; do sleep 0.01; done
     sed -i "/^% $1/i fun Wait() -> timer:sleep(1), $2 orelse Wait() end()." $timers
-    wait $starting && grep -q '^fun Wait' $timers
+    local outcome='if is_map(Outcome) -> "synced"; is_tuple(Outcome) -> "failed"; true -> "idle" end'
+    sed -i "/^ *Outcome = /a file:make_dir(\"$PWD/../round-\" ++ $outcome)," $timers
+    wait $starting && grep -q '^fun Wait' $timers && grep -q '^file:make_dir' $timers
 }
+await_round() { until [ -e ../round-$1 ]; do sleep 0.05; done; }
 "#;
 
 /// What `results` prints after the whole job.
@@ -215,7 +219,7 @@ fn tasks_that_were_confirmed_before_the_brokers_timers_started_survive_a_power_c
 
     let send = r#"start_with_late_timer Syncs "filelib:is_file(\"$PWD/../go\")" || exit
         seq 50 | new_task -u "$(worker broker)" -q early -f - || exit
-        sleep 3; touch ../go; sleep 3"#;
+        sleep 3; touch ../go; await_round synced"#;
     boot(&owner, &format!("{LATE_TIMER}{send}"));
 
     let counted = boot(&owner, r#"worker --status -u "$(worker broker)" -q early"#).stdout;
@@ -234,8 +238,8 @@ fn a_sync_that_could_not_open_its_files_is_repeated() {
         seq 50 | new_task -u "$(worker broker)" -q early -f - || exit
         broker=$(pgrep -x beam.smp); sleep 1
         prlimit --pid $broker --nofile=3: || exit
-        touch ../go; sleep 2
-        prlimit --pid $broker --nofile=1024: && sleep 8"#;
+        touch ../go; await_round failed
+        prlimit --pid $broker --nofile=1024: && await_round synced"#;
     boot(&owner, &format!("{LATE_TIMER}{send}"));
 
     let counted = boot(&owner, r#"worker --status -u "$(worker broker)" -q early"#).stdout;

@@ -6,6 +6,7 @@ use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 use std::thread;
+use std::time::{Duration, Instant};
 
 /// Runs `test` for a worker on this machine, behind the tunnel of `-S`, and with a connection of its own.
 fn everywhere(test: impl Fn(&User, &str) + Sync) {
@@ -202,10 +203,15 @@ fn a_retry_waits_for_its_whole_backoff() {
 
 #[test]
 fn an_old_job_is_announced_before_it_is_resumed() {
-    let user = User::new();
+    let proxy = env::Proxy::start(&env::shared().url);
+    let mut user = User::new();
+    user.url = proxy.url.clone();
     user.start("--retries 0", "bad").ended().expect(1);
     let old = user.latest_name();
     user.worker("run true ::: a").expect(0);
+
+    // The first connection finds the job. Without a second, the job cannot start, however late Ctrl+C comes.
+    proxy.hold_after_next();
     let mut terminal = Terminal::run(&user.command("run --resume"), 200, 24);
     let screen = terminal.shows("starting in 5s");
     assert!(
@@ -213,8 +219,17 @@ fn an_old_job_is_announced_before_it_is_resumed() {
         "{screen}"
     );
     terminal.interrupt();
+    terminal.shows("^C");
+    proxy.stop_holding();
     terminal.ended();
     assert_eq!(user.ran(), "bad");
+
+    let started = Instant::now();
+    let (_, screen) = Terminal::run(&user.command("run --resume"), 200, 50).ended();
+    assert!(started.elapsed() >= Duration::from_secs(5), "{screen}");
+    assert_eq!(user.ran(), "bad bad");
+
+    user.worker("run true ::: b").expect(0);
     let piped = user.worker("run --resume").expect(1).says(" ago: sh -c");
     assert!(!piped.stderr.contains("starting in"), "{piped}");
 }

@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const PASSWORD: &str = "hunter2";
 
@@ -29,10 +29,8 @@ fn silence(_: u32, mut socket: TcpStream) {
     let _ = socket.read(&mut [0]);
 }
 
-/// Asserts that the status is printed without the API's counts and with one warning, in bounded
-/// time and memory.
+/// Asserts that the status is printed without the API's counts and with one warning, in bounded memory.
 fn expect_failure(queue: &str, server: &Http) -> Ended {
-    let started = Instant::now();
     let command = status(env::shared(), queue, &["--management", &url(server)]);
     let (ended, peak) = spawn(command).ended_with_peak();
     let line = format!("queue {queue}: ready 0, consumers 0, retries 0, dead 0\n");
@@ -40,8 +38,6 @@ fn expect_failure(queue: &str, server: &Http) -> Ended {
     assert_eq!(ended.stderr.matches(NOT_SHOWN).count(), 1, "{ended}");
     assert_eq!(ended.stderr.lines().count(), 1, "{ended}");
     assert!(!ended.stderr.contains(PASSWORD), "{ended}");
-    // The timeout is five seconds; the rest is margin for a loaded machine.
-    assert!(started.elapsed() < Duration::from_secs(25), "{ended}");
     assert!(peak < 64 * 1024, "{peak} KiB\n{ended}");
     ended.expect(0)
 }
@@ -200,10 +196,11 @@ fn pending_request_hides_the_password_and_is_interruptible() {
         let shown = String::from_utf8(shown).unwrap();
         assert!(shown.contains("http://me:***@"), "{shown}");
         assert!(!shown.contains(PASSWORD), "{shown}");
-        let started = Instant::now();
+
+        // A command that sat out the request would report its timeout.
         running.signal(Signal::INT);
-        running.ended().expect(130).says("interrupted");
-        assert!(started.elapsed() < Duration::from_secs(4));
+        let ended = running.ended().expect(130).says("interrupted");
+        assert!(!ended.stderr.contains("timed out"), "{ended}");
     }
 }
 

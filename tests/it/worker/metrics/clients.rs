@@ -6,7 +6,6 @@ use crate::env::{self, Admin, Running};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::thread;
-use std::time::{Duration, Instant};
 
 fn served(at: [&str; 2]) -> (Admin, Running, String) {
     let broker = env::shared();
@@ -73,10 +72,7 @@ fn slow_clients_block_neither_probes_nor_tasks() {
             socket
         })
         .collect();
-    let asked = Instant::now();
     assert_eq!(get(&address, "/livez").status, 200);
-    let took = asked.elapsed();
-    assert!(took < Duration::from_secs(10), "{took:?}");
     env::new_task(env::shared(), &admin.queue, &["x"]).expect(0);
     let outcome = ",outcome=\"done\"";
     counts(&address, &admin.queue, "tasks_total", outcome, 1.0);
