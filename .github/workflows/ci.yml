@@ -29,11 +29,9 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      # The tests that kill brokers run private ones, from Ubuntu's package.
-      - run: env -u AMQP_URL scripts/setup broker
       - run: scripts/broker start
       # Only steps know the service's container.
-      - run: scripts/test --no-lint
+      - run: scripts/test --all --no-lint
         env:
           BROKER_CONTAINER: ${{ job.services.rabbitmq.id }}
       - run: BIN_DIR=target/debug scripts/smoke

@@ -1,5 +1,6 @@
-//! Integration tests of both commands against real RabbitMQ brokers. `scripts/test` starts the
-//! brokers.
+//! Integration tests of both commands against real RabbitMQ brokers, which the tests start themselves.
+//!
+//! `scripts/test --all` also runs the tests that are marked `#[ignore]`. docs/development.md explains the reasons.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 

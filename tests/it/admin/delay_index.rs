@@ -4,6 +4,7 @@ use super::{new_queue, run, send, start, status_when};
 use crate::env;
 
 #[test]
+#[ignore = "slow"]
 fn pending_retries_are_counted_by_concurrent_readers() {
     let admin = new_queue("pending");
     send(&admin, "--each a b");
@@ -61,6 +62,7 @@ fn warnings_under_limit<const N: usize>(max_queues: u32, lines: [&str; N]) -> [b
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_index_gives_way_under_max_queues() {
     // The work queue, one delay queue and the dead-letter queue fill the vhost.
     let lines = [
@@ -72,6 +74,7 @@ fn the_index_gives_way_under_max_queues() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deleting_the_index_causes_a_warning_only_if_that_hides_tasks() {
     let (common, unusual) = ("new_task --delay 5m a", "new_task --delay 7m a");
     assert_eq!(warnings_under_limit(2, [common]), [false]);

@@ -41,6 +41,7 @@ fn purge_warns_that_senders_keep_waiting() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn delete_leaves_nothing_on_the_broker() {
     let admin = new_queue("deleted");
     let queue = &admin.queue;
@@ -112,6 +113,7 @@ fn half_deleted(admin: &Admin) -> Stalled {
 }
 
 #[test]
+#[ignore = "slow"]
 fn delete_stops_for_a_task_that_arrives_meanwhile_and_keeps_the_pause() {
     for line in ["new", "--delay 77m new"] {
         let admin = new_queue("sender");

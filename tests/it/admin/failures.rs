@@ -7,6 +7,7 @@ use serde_json::json;
 const FAILS: &str = r"printf '1%%\r2%%\r%s: no moov atom\n' $1 >&2; exit 3";
 
 #[test]
+#[ignore = "slow"]
 fn errors_are_shown_while_their_tasks_wait_for_a_retry() {
     for history in [&[][..], &["--history"]] {
         let admin = new_queue("errors");
@@ -83,6 +84,7 @@ fn an_idle_queue_has_no_retries_to_point_to() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_manual_moves_a_hanging_task_to_another_worker() {
     let page = std::fs::read_to_string(env::root().join("docs/troubleshooting.md")).unwrap();
     let (_, section) = page.split_once("## A task hangs").unwrap();

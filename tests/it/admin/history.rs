@@ -112,6 +112,7 @@ fn a_finished_job_is_summarized_and_listed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tasks_that_leave_without_a_record_are_unaccounted_for() {
     let admin = new_queue("unaccounted");
     send(&admin, "--history --each a b");
@@ -179,6 +180,7 @@ fn a_running_worker_is_told_from_a_killed_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn foreign_messages_and_trimmed_records_are_reported() {
     let admin = new_queue("trimmed");
     send(&admin, "--history a");
@@ -224,6 +226,7 @@ fn foreign_messages_and_trimmed_records_are_reported() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_run_of_several_is_selected_as_the_summary_suggests() {
     let admin = new_queue("runs");
     let text = |options: &str| run(&admin, &format!("history {options}")).expect(0).stdout;
@@ -346,6 +349,7 @@ fn a_queue_with_the_name_of_the_history_is_left_alone() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn an_alarm_holds_up_the_records_but_no_task() {
     let broker = Broker::private("", "");
     let admin = Admin::with_queue(&broker, "alarm", Kind::Plain);

@@ -16,6 +16,7 @@ fn work_off(admin: &Admin, options: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_task_is_found_by_its_id_or_a_part_of_its_body() {
     let admin = new_queue("logs");
     let folder = tempfile::tempdir().unwrap();

@@ -41,6 +41,7 @@ fn an_index_with_stale_entries_is_deleted_too() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn collecting_results_that_have_expired_deletes_the_index() {
     let admin = new_queue("expired");
     send(&admin, "--results r --results-expire 3s a");

@@ -40,6 +40,7 @@ fn run_at(url: &str, admin: &Admin, line: &str) -> Ended {
 
 /// A busy machine can only add round trips, so the fewest of several jobs count.
 #[test]
+#[ignore = "real time"]
 fn independent_requests_travel_together() {
     let broker = env::shared();
     let mut fewest = [u32::MAX; LIMITS.len()];
@@ -66,6 +67,7 @@ fn independent_requests_travel_together() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn under_a_limit_on_channels_they_go_one_by_one() {
     let (broker, admin) = (env::shared(), finished_job());
     let user = env::unique("few-channels");

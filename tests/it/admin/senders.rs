@@ -46,6 +46,7 @@ fn a_list_that_was_cut_short_is_reported_afterwards() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wait_does_not_wait_for_a_sender_that_it_feeds() {
     let mut shell = Shell::new();
     let script = "
@@ -63,6 +64,7 @@ fn wait_does_not_wait_for_a_sender_that_it_feeds() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn wait_ignores_a_process_whose_stdin_is_on_a_dead_file_server() {
     if !env::may_mount_fuse() {
         return;
@@ -83,6 +85,7 @@ fn wait_ignores_a_process_whose_stdin_is_on_a_dead_file_server() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wait_in_a_pipeline_is_a_barrier_although_the_sender_lags() {
     let mut shell = Shell::new();
     let script = r#"
@@ -131,6 +134,7 @@ fn wait_in_a_pipeline_is_a_barrier_although_the_sender_is_not_yet_in_the_history
 }
 
 #[test]
+#[ignore = "slow"]
 fn wait_in_a_pipeline_is_a_barrier_although_the_senders_first_record_is_slow_and_fails() {
     let mut shell = Shell::new();
     let proxy = Proxy::start(&env::shared().url);
@@ -163,6 +167,7 @@ fn wait_in_a_pipeline_is_a_barrier_although_the_senders_first_record_is_slow_and
 }
 
 #[test]
+#[ignore = "needs root"]
 fn wait_in_a_pipeline_finds_a_starting_sender_of_another_user() {
     if !env::is_root() {
         return;
@@ -186,6 +191,7 @@ fn wait_in_a_pipeline_finds_a_starting_sender_of_another_user() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wait_in_a_pipeline_warns_if_it_gives_up_on_a_sender_that_does_not_start() {
     let mut shell = Shell::new();
     let script = r#"
@@ -201,6 +207,7 @@ fn wait_in_a_pipeline_warns_if_it_gives_up_on_a_sender_that_does_not_start() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wait_in_a_pipeline_returns_although_the_pipe_is_never_silent() {
     let mut shell = Shell::new();
     let script = r"
@@ -217,6 +224,7 @@ fn wait_in_a_pipeline_returns_although_the_pipe_is_never_silent() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wait_in_a_pipeline_ends_the_sample_of_any_csv_file() {
     let mut shell = Shell::new();
     let script = r#"

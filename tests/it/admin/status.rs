@@ -5,6 +5,7 @@ use crate::env::{self, Gate, Terminal};
 use rustix::process::Signal;
 
 #[test]
+#[ignore = "slow"]
 fn workers_and_tasks_are_shown_until_a_worker_freezes() {
     let admin = new_queue("overview");
     let gate = Gate::new();

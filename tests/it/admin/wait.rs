@@ -5,6 +5,7 @@ use crate::env::{self, Gate};
 use rustix::process::Signal;
 
 #[test]
+#[ignore = "slow"]
 fn a_task_that_keeps_moving_between_queues_is_waited_for() {
     let admin = new_queue("transit");
     run(&admin, "wait").expect(0).says("is idle");
@@ -36,6 +37,7 @@ fn a_delayed_task_is_waited_for_and_the_workers_dead_letter_queue_counts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_frozen_worker_is_waited_for_even_if_it_no_longer_consumes() {
     let admin = new_queue("frozen");
     let gate = Gate::new();

@@ -10,6 +10,7 @@ type Check = Box<dyn FnOnce(&Broker) + Send>;
 const TYPES: [&str; 2] = ["classic", "quorum"];
 
 #[test]
+#[ignore = "starts a broker"]
 fn confirmed_data_survives_a_broker_crash() {
     let broker = Broker::with_fast_dead_lettering();
     let checks = thread::scope(|scope| {

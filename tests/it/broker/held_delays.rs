@@ -12,6 +12,7 @@ fn start(broker: &Broker, queue: &str, line: &str) -> Running {
 
 /// Whether a starting broker holds a task back is a race, so a policy makes the work queue refuse it.
 #[test]
+#[ignore = "starts a broker"]
 fn whoever_saw_the_outage_keeps_the_job_unfinished() {
     let broker = Broker::with_fast_dead_lettering();
     let [retried, delayed] = ["retried", "delayed"].map(env::unique);

@@ -10,6 +10,7 @@ const RECOVERY_DEADLINE: Duration = Duration::from_secs(200);
 
 /// The first node has both queues, the index, and the only worker's connection.
 #[test]
+#[ignore = "starts a broker"]
 fn a_job_on_a_quorum_queue_finishes_and_status_names_what_is_unavailable() {
     // As by default, a node in the minority keeps accepting connections.
     let cluster = Broker::cluster("cluster_partition_handling = ignore\n");

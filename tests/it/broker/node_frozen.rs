@@ -36,6 +36,7 @@ fn holding_back_roster(urls: &str, steps: &Sender<()>) -> String {
 /// The frozen node has the queue's leader, the roster, and a worker with a task. Another worker is
 /// just joining the roster.
 #[test]
+#[ignore = "starts a broker"]
 fn the_job_finishes_and_the_live_workers_are_reached() {
     let version = env::shared().version();
     if version < Version(4, 3, 0) {

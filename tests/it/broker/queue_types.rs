@@ -92,6 +92,7 @@ fn dead_letters_survive_fifty_listings_when_quorum_is_the_default_type() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn new_queues_that_default_to_quorum_survive_a_broker_crash() {
     let broker = Broker::private("", "");
     if !applies_since(&broker, DEFAULT_TYPES, "default queue types") {
@@ -127,6 +128,7 @@ fn new_queues_that_default_to_quorum_survive_a_broker_crash() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn a_long_task_runs_once_whatever_the_brokers_consumer_timeout() {
     let broker = Broker::private("", SHORT_TIMEOUT);
     if !applies_since(&broker, CONSUMER_TIMEOUTS, "consumers set their time-out") {
@@ -189,6 +191,7 @@ fn running_tasks_are_acknowledged_after_the_consumer_is_cancelled() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_the_first_use_of_a_delay_waits_for_its_queue() {
     let broker = env::shared();
     let admin = Admin::with_queue(broker, "delay", Kind::Plain);

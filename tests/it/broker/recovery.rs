@@ -39,6 +39,7 @@ fn lesson_8_a_broker_crash_loses_nothing() {
 }
 
 #[test]
+#[ignore = "real time, starts a broker"]
 fn clients_detect_a_frozen_broker_and_the_worker_reconnects() {
     let broker = Broker::private("", "");
     let queue = env::unique("frozen");
@@ -73,6 +74,7 @@ fn clients_detect_a_frozen_broker_and_the_worker_reconnects() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn a_task_keeps_running_after_the_consumer_timeout() {
     let broker = Broker::private(
         "consumer_timeout = 1500\n",
@@ -152,6 +154,7 @@ fn a_worker_fails_over_to_another_node() {
 
 /// RabbitMQ replies with 404 both for a crashed classic queue and for one whose node is restarting.
 #[test]
+#[ignore = "slow"]
 fn commands_wait_for_a_temporarily_unavailable_queue() {
     let broker = env::shared();
     let admin = Admin::with_queue(broker, "crashed", Kind::Plain);

@@ -23,6 +23,7 @@ impl Drop for SlowLeader<'_> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_command_takes_its_zeros_for_an_empty_queue() {
     let broker = env::shared();
     let queue = env::unique("slow");

@@ -177,6 +177,7 @@ fn added_node(suffix: &'static str, has_replica: Arc<AtomicBool>) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_history_is_read_once_its_replica_has_started() {
     let admin = Admin::with_queue(shared(), "starting", Kind::Plain);
     run(&shared().url, &admin, "new_task --history a").expect(0);

@@ -81,6 +81,7 @@ fn the_queues_own_delivery_limit_discards_nothing() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn a_delayed_retry_policy_delays_requeued_tasks() {
     let broker = env::shared();
     let version = broker.version();

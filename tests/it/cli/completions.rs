@@ -86,6 +86,7 @@ fn bash_leaves_the_command_to_bash_completion() {
 }
 
 #[test]
+#[ignore = "needs zsh"]
 fn zsh_loads_the_completions_and_completes_the_command_after_a_double_dash() {
     env::require_program("zsh");
     // zsh completes only in its line editor, so the completion functions are replaced by `echo`.
@@ -105,6 +106,7 @@ fn zsh_loads_the_completions_and_completes_the_command_after_a_double_dash() {
 }
 
 #[test]
+#[ignore = "needs fish"]
 fn fish_completes_options_files_and_commands() {
     env::require_program("fish");
     for (line, first) in [

@@ -36,6 +36,7 @@ $ new_task --collect night | paste -s
 fresh";
 
 #[test]
+#[ignore = "real time"]
 fn delete_removes_results_that_have_outlived_earlier_ones() {
     let mut shell = Shell::new();
     let job = "\
@@ -61,6 +62,7 @@ fn delete_removes_the_results_of_an_a530c8f_sender_that_came_second() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_delay_gets_the_last_queue_beside_a_paused_worker_with_few_permissions() {
     let broker = env::shared();
     let name = env::unique("tight");

@@ -77,6 +77,7 @@ fn follow(owner: &Owner, page: &str) {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn one_job_goes_from_its_start_to_its_deletion() {
     let owner = Owner::new();
     follow(&owner, FIRST_JOB);

@@ -74,6 +74,7 @@ fn every_recipe_has_a_test() {
 }
 
 #[test]
+#[ignore = "needs rsync"]
 fn tasks_copy_their_files_from_and_to_a_store() {
     env::require_program("rsync");
     let [(local, _), (repeated, _)] = run("Files in a central store");
@@ -161,6 +162,7 @@ fn json_fields_become_arguments() {
 }
 
 #[test]
+#[ignore = "needs sqlite3"]
 fn groups_are_imported_and_compressed() {
     for (mut shell, output) in run("Many lines per task") {
         assert!(output.stderr.contains(": 4 done, after "), "{output:#?}");
@@ -190,6 +192,7 @@ fn every_task_gets_a_gpu() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_slow_program_starts_once() {
     for (mut shell, output) in run("A program that is slow to start") {
         assert_eq!(output.stderr.matches("loading the model").count(), 1);

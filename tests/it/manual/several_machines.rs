@@ -60,6 +60,7 @@ fn blocks() -> Vec<&'static str> {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn the_steps_lead_to_a_finished_job_on_two_machines() {
     if !env::may_unshare(&NAMESPACES) {
         return;

@@ -51,6 +51,7 @@ fn job_in_readme() -> String {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn a_line_runs_on_a_private_broker_that_keeps_its_tasks() {
     let broker = TryBroker::new();
     // The inner call shares the broker, and must leave it running.

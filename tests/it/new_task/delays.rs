@@ -9,6 +9,7 @@ fn queues(what: &str) -> [Admin; 2] {
 }
 
 #[test]
+#[ignore = "real time"]
 fn a_shorter_delay_does_not_wait_behind_a_longer_one() {
     for admin in queues("delay") {
         let broker = env::shared();

@@ -83,6 +83,7 @@ fn output_dir_stores_results_as_files() {
 
 /// The result queue holds both the failure and the later success.
 #[test]
+#[ignore = "slow"]
 fn the_last_result_of_a_replayed_dead_letter_counts() {
     let broker = env::shared();
     let admin = Admin::new(broker, "replayed");
@@ -195,6 +196,7 @@ fn invalid_messages_are_removed_and_reported() {
 
 /// Backpressure keeps unread results in the broker.
 #[test]
+#[ignore = "slow"]
 fn memory_stays_bounded_with_a_slow_reader() {
     const BYTES: usize = 100_000;
     let broker = env::shared();

@@ -78,6 +78,7 @@ fn without_a_worker_the_wait_times_out_and_the_tasks_stay_queued() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn without_a_results_queue_a_broken_connection_reports_lost_results() {
     let broker = Broker::private("", "");
     let queue = env::unique("broken");
@@ -102,6 +103,7 @@ fn without_a_results_queue_a_broken_connection_reports_lost_results() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn a_broken_connection_loses_no_result() {
     let broker = Broker::private("", "");
     let queue = env::unique("mended");
@@ -146,6 +148,7 @@ fn ordered_results_arrive_despite_gaps_larger_than_the_prefetch() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keeping_order_limits_the_outstanding_tasks() {
     let broker = env::shared();
     let admin = Admin::new(broker, "window");

@@ -68,6 +68,7 @@ fn serve_shared_broker(listener: UnixListener) {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn on_a_terminal_a_subcommand_finds_the_latest_job() {
     if !env::may_unshare(&NAMESPACES) {
         return;

@@ -46,6 +46,7 @@ fn start_gated(owner: &Owner, inputs: &[&str]) -> Running {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn a_run_restarts_its_broker_unless_that_was_stopped_or_keeps_failing() {
     let owner = Owner::new();
     let mut run = start_gated(&owner, &["a", "b", "c"]);
@@ -89,6 +90,7 @@ fn a_run_restarts_its_broker_unless_that_was_stopped_or_keeps_failing() {
 }
 
 #[test]
+#[ignore = "real time, starts a broker"]
 fn a_broker_that_a_run_has_started_stops_when_idle_unless_its_url_was_printed() {
     let owner = Owner::new();
     let set = owner.worker("broker --idle-stop 3s").expect(0);
@@ -143,6 +145,7 @@ fn check_brief_lock(owner: &Owner) {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn a_home_without_space_or_locks_is_named_with_the_remedy() {
     let owner = Owner::new();
     let mut compile = Command::new("cc");
@@ -164,6 +167,7 @@ fn a_home_without_space_or_locks_is_named_with_the_remedy() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn root_stays_out_of_another_users_home_and_what_it_has_left_is_explained() {
     if !env::is_root() {
         return;

@@ -1,6 +1,6 @@
 //! `worker broker`, with the installed RabbitMQ.
 
-use super::owner::{START_DEADLINE, USUAL_LIMIT, stop_afterwards, worker_under};
+use super::owner::{Owner, START_DEADLINE, USUAL_LIMIT, stop_afterwards, worker_under};
 use crate::env::{self, Ended, Running};
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -85,8 +85,24 @@ fn on(name: &str, url: &str, arguments: &[&str]) -> Ended {
     env::spawn(command).ended()
 }
 
+#[test]
+fn a_run_starts_the_private_broker_and_other_commands_share_it() {
+    let owner = Owner::new();
+    let run = owner.worker("run -k echo ::: a b").expect(0);
+    assert_eq!(run.says("starting RabbitMQ").stdout, "a\nb\n");
+
+    let url = owner.worker("broker").expect(0).stdout;
+    on("new_task", &url, &["c"]).expect(0);
+    let worked = on("worker", &url, &["--exit-when-empty", "--", "cat"]);
+    assert_eq!(worked.expect(0).stdout, "c\n");
+
+    owner.worker("broker stop").expect(0);
+    on("new_task", &url, &["--retry-for=0s", "d"]).expect(69);
+}
+
 /// One test covers the whole life, because each start costs four seconds of CPU time.
 #[test]
+#[ignore = "needs namespaces"]
 fn a_private_broker_keeps_its_url_and_tasks() {
     env::require_rabbitmq();
     let home = Home::new();
@@ -184,6 +200,7 @@ fn check_running_broker(home: &Home, url: &str) {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn without_a_supported_rabbitmq_it_says_how_to_install_one() {
     const NAMESPACES: [&str; 2] = ["--map-root-user", "--mount"];
     if !env::may_unshare(&NAMESPACES) {

@@ -185,6 +185,7 @@ fn a_start_bounds_memory_and_log_and_keeps_the_users_own_file() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn brokers_that_start_together_get_different_ports() {
     const NAMESPACES: [&str; 2] = ["--map-root-user", "--net"];
     if !env::may_unshare(&NAMESPACES) {

@@ -60,6 +60,7 @@ fn starts(owner: &Owner) -> usize {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn after_a_power_cut_only_inputs_whose_results_are_on_the_disk_count_as_done() {
     if !env::may_cut_power() {
         return;
@@ -99,6 +100,7 @@ fn after_a_power_cut_only_inputs_whose_results_are_on_the_disk_count_as_done() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn on_a_busy_machine_syncs_are_put_off_but_the_last_one_comes() {
     if !env::may_cut_power() {
         return;
@@ -141,6 +143,7 @@ fn on_a_busy_machine_syncs_are_put_off_but_the_last_one_comes() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_call_gets_its_last_sync_from_the_helper_of_an_earlier_call() {
     if !env::may_cut_power() {
         return;
@@ -158,6 +161,7 @@ fn a_call_gets_its_last_sync_from_the_helper_of_an_earlier_call() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn the_successes_of_an_added_worker_need_a_checkpoint_too() {
     if !env::may_cut_power() {
         return;
@@ -182,6 +186,7 @@ fn the_successes_of_an_added_worker_need_a_checkpoint_too() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn output_files_and_the_brokers_tasks_survive_a_power_cut() {
     if !env::may_cut_power() {
         return;
@@ -211,6 +216,7 @@ fn output_files_and_the_brokers_tasks_survive_a_power_cut() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn tasks_that_were_confirmed_before_the_brokers_timers_started_survive_a_power_cut() {
     if !env::may_cut_power() {
         return;
@@ -227,6 +233,7 @@ fn tasks_that_were_confirmed_before_the_brokers_timers_started_survive_a_power_c
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_sync_that_could_not_open_its_files_is_repeated() {
     if !env::may_cut_power() {
         return;
@@ -247,6 +254,7 @@ fn a_sync_that_could_not_open_its_files_is_repeated() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_stream_and_a_quorum_queue_work_after_a_cut_right_after_their_declaration() {
     if !env::may_cut_power() {
         return;
@@ -264,6 +272,7 @@ fn a_stream_and_a_quorum_queue_work_after_a_cut_right_after_their_declaration() 
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_stream_that_is_being_declared_as_the_timers_start_is_not_taken_for_a_lost_one() {
     if !env::may_cut_power() {
         return;
@@ -283,6 +292,7 @@ fn a_stream_that_is_being_declared_as_the_timers_start_is_not_taken_for_a_lost_o
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn a_run_and_its_broker_come_through_a_full_disk() {
     if !env::may_unshare(&["--map-root-user", "--mount"]) {
         return;

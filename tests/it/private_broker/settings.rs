@@ -24,6 +24,7 @@ const TIMEOUTS: &str = "lists:usort([Field || P <- processes(), \
 
 /// One test covers it all, because each start costs four seconds of CPU time.
 #[test]
+#[ignore = "needs namespaces"]
 fn each_setting_takes_effect() {
     let owner = Owner::new();
     fs::create_dir_all(owner.file("")).unwrap();

@@ -6,6 +6,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::process::Stdio;
 
 #[test]
+#[ignore = "slow"]
 fn the_input_is_the_last_argument_unless_the_command_takes_it_otherwise() {
     let cases = [
         ("echo -k -- ::: -a", "-k -- -a\n"),
@@ -50,6 +51,7 @@ fn words_stay_as_they_are() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn habits_from_parallel_are_refused_with_an_alternative() {
     let user = User::new();
     for (words, advice) in [
@@ -102,6 +104,7 @@ fn habits_from_parallel_are_refused_with_an_alternative() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_example_of_each_tip_works() {
     let cases = [
         ("-X", "1 a.txt\n"),
@@ -170,6 +173,7 @@ fn what_parallel_reads_differently_runs_directly_with_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_input_that_becomes_an_option_causes_one_warning() {
     let user = User::new();
     for (line, count) in [("true", 1), ("'true {} | cat'", 1), ("true --", 0)] {
@@ -203,6 +207,7 @@ fn a_job_takes_no_task_of_another_queue() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_runs_never_get_the_same_name() {
     let (users, name) = ([User::new(), User::new()], env::unique("name"));
     let runs = users
@@ -245,6 +250,7 @@ fn an_empty_list_leaves_no_job() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keep_order_warns_about_skipped_lines() {
     let user = User::new();
     user.write("list", "a\n\nb\n");

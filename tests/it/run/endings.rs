@@ -31,6 +31,7 @@ fn start_trapping(user: &User, options: &str) -> Running {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_signal_to_all_processes_leaves_no_input_done() {
     for options in ["", "-S :"] {
         let user = User::new();
@@ -63,6 +64,7 @@ while read -r line; do echo "$line" >> ran; until [ "$is_cut" ]; do sleep 0.02; 
 }
 
 #[test]
+#[ignore = "real time"]
 fn a_signal_that_reaches_the_commands_first_leaves_no_input_done() {
     let user = User::new();
     let script = format!("sleep 2; {TRAPPING}");
@@ -87,6 +89,7 @@ fn a_signal_that_reaches_the_commands_first_leaves_no_input_done() {
 /// Python removes its handler while it exits. The run must still wait for the signal, here for the full 100 ms.
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "real time, needs Python"]
 fn the_run_waits_for_a_signal_after_a_handler_that_is_gone_at_the_exit() {
     let user = User::new();
     let program = "import os, signal, sys, time
@@ -124,6 +127,7 @@ fn a_signal_to_the_run_alone_lets_its_commands_count() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "slow"]
 fn one_signal_ends_a_run_whose_command_buffers_its_replies() {
     for (reply, stdout) in [("s/^/x/", "xa\n"), ("d", "")] {
         let user = User::new();
@@ -139,6 +143,7 @@ fn one_signal_ends_a_run_whose_command_buffers_its_replies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn inputs_with_a_suspect_reply_run_again() {
     let two_lines = r#"while read -r line; do [ $line != c -o -e fixed ] || line="$line\nx"; printf "$line\n"; done"#;
     let late_failure = "cat; test -e fixed";
@@ -179,6 +184,7 @@ fn a_job_that_is_in_doubt_says_why_it_keeps_failing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn old_failures_do_not_pass_for_a_missing_program() {
     let user = User::new();
     user.write("unpack", r#"case $1 in *.rar) exit 127 ;; esac; echo "$1""#);
@@ -197,6 +203,7 @@ fn old_failures_do_not_pass_for_a_missing_program() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn status_and_wait_agree_that_a_shorter_list_has_ended_the_job() {
     for (environment, status) in [
         ("", "waiting 0, running 0, delayed 0, dead 0"),
@@ -215,6 +222,7 @@ fn status_and_wait_agree_that_a_shorter_list_has_ended_the_job() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_task_that_somebody_has_added_keeps_failing_the_job() {
     let user = User::new();
     user.again("", "a").expect(0);
@@ -229,6 +237,7 @@ fn a_task_that_somebody_has_added_keeps_failing_the_job() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_quiet_run_says_why_it_fails() {
     let user = User::new();
     let failed = user.worker("run --quiet --retries 0 test ok = ::: ok lemon");
@@ -239,6 +248,7 @@ fn a_quiet_run_says_why_it_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_log_of_an_earlier_call_does_not_block_the_line() {
     let user = User::new();
     fs::create_dir(user.path("trial")).unwrap();
@@ -270,6 +280,7 @@ fn the_job_continues_under_another_name_of_its_broker() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_strangers_queue_with_the_jobs_name_is_left_alone() {
     let (user, name) = (User::new(), env::unique("taken"));
     let options = format!("-q {name}");
@@ -286,6 +297,7 @@ fn a_strangers_queue_with_the_jobs_name_is_left_alone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_name_that_was_taken_for_the_program_gets_the_line_with_q() {
     let user = User::new();
     user.bash("ln -s /bin/echo import").expect(0);

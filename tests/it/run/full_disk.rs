@@ -23,6 +23,7 @@ fn with_small_disk(user: &User, script: &str) -> Option<Ended> {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn each_write_of_a_run_waits_for_room_and_fails_no_input() {
     for (line, result) in [
         (
@@ -53,6 +54,7 @@ fn each_write_of_a_run_waits_for_room_and_fails_no_input() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn the_job_log_waits_for_room_and_has_no_half_line() {
     let script = r#"
         worker run -j 1 --joblog disk/log "until [ -e go ]; do sleep 0.02; done # {} $(seq -s ' ' 700)" ::: 1 2 3 2> errors &
@@ -64,6 +66,7 @@ fn the_job_log_waits_for_room_and_has_no_half_line() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn after_a_minute_without_room_the_inputs_stay_unfinished_and_the_same_line_continues() {
     let script = r#"
         job() { worker run -j 2 --retries 0 --output disk/{} 'echo {} >> ran; head -c 100000 /dev/zero > {out}' ::: $(seq 30); }
@@ -78,6 +81,7 @@ fn after_a_minute_without_room_the_inputs_stay_unfinished_and_the_same_line_cont
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn one_output_that_is_too_large_fails_only_its_input() {
     let script = "worker run -j 1 --retries 0 --output disk/{} 'head -c {} /dev/zero > {out}' ::: 10 5000000 20 2> errors";
     let Some(ended) = with_small_disk(&User::new(), script) else {
@@ -89,6 +93,7 @@ fn one_output_that_is_too_large_fails_only_its_input() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn a_full_state_directory_stops_the_starts_and_costs_no_repeat() {
     // The run notices the full disk only after about 4500 inputs, when it must extend the ledger's reserve.
     let script = r#"export XDG_STATE_HOME=$PWD/disk; seq 6000 > list
@@ -108,6 +113,7 @@ fn a_full_state_directory_stops_the_starts_and_costs_no_repeat() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn a_success_that_leaves_the_disk_full_is_not_trusted() {
     let script = r"echo old > disk/a; touch -d -1hour disk/a; touch a
         worker run --retries 0 --output disk/{} \
@@ -119,6 +125,7 @@ fn a_success_that_leaves_the_disk_full_is_not_trusted() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn a_disk_on_which_no_output_fits_counts_as_full() {
     let script = "head -c 900k /dev/zero > disk/filler
         worker run -j 1 --backoff 1ms --output disk/{} 'head -c 200k /dev/zero > {out}; : {} $? && test $(wc -c < {out}) = 204800' \

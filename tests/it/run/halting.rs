@@ -104,6 +104,7 @@ fn an_interrupt_outranks_a_halt_on_success() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_halt_on_success_gives_up_a_long_list() {
     let user = User::new();
     user.write("list", env::numbered(5000));

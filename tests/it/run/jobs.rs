@@ -36,6 +36,7 @@ fn jobs_are_listed_until_they_are_deleted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn jobs_are_deleted_by_age_after_a_confirmation() {
     let user = User::new();
     user.start("--retries 0", "bad").ended().expect(1);
@@ -59,6 +60,7 @@ fn jobs_are_deleted_by_age_after_a_confirmation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deleting_by_age_spares_what_was_not_meant() {
     let user = User::new();
     let names = ["kept", "used", "old"].map(env::unique);
@@ -102,6 +104,7 @@ fn a_job_that_is_deleted_during_the_listing_is_left_out() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_old_jobs_with_nothing_left_are_deleted() {
     let user = User::new();
     let names = ["failed", "refilled", "done", "kept"].map(|what| {
@@ -135,6 +138,7 @@ fn only_old_jobs_with_nothing_left_are_deleted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_old_ledger_goes_when_newer_jobs_of_its_line_have_its_inputs() {
     let user = User::new();
     let night = |options: &str, inputs: &str| {
@@ -185,6 +189,7 @@ fn an_old_ledger_goes_when_newer_jobs_of_its_line_have_its_inputs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn many_leftover_jobs_are_mentioned_on_a_terminal_once_a_day() {
     let user = User::new();
     user.worker("run --retries 0 false ::: a").expect(1);
@@ -215,6 +220,7 @@ fn many_leftover_jobs_are_mentioned_on_a_terminal_once_a_day() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn inputs_that_wait_for_a_retry_are_mentioned() {
     let user = User::new();
     let line = "run --verbose --backoff 1h -j 1 test {} = a ::: b c a";
@@ -272,6 +278,7 @@ fn the_record_is_private_and_has_no_password() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn the_management_api_lists_the_other_queues() {
     let with_api = env::Broker::with_tls();
     let broker = with_api.plain();
@@ -292,6 +299,7 @@ fn the_management_api_lists_the_other_queues() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn without_a_url_a_job_uses_the_private_broker_and_survives_its_stop() {
     env::require_rabbitmq();
     let _turn = env::HeavyTest::begin();

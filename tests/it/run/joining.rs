@@ -38,6 +38,7 @@ fn a_worker_joins_with_the_command_the_directory_and_the_options_of_the_job() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn joining_refuses_what_would_run_the_inputs_in_another_way() {
     let user = User::new();
     user.worker("--job x -- true").expect(2).says("no COMMAND");
@@ -71,6 +72,7 @@ fn joining_refuses_what_would_run_the_inputs_in_another_way() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_worker_without_a_command_leaves_the_inputs_of_a_run() {
     let user = User::new();
     let (run, name) = busy_job(&user, "", "a b");
@@ -85,6 +87,7 @@ fn a_worker_without_a_command_leaves_the_inputs_of_a_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_run_and_a_plain_worker_both_say_that_the_input_went_to_stdin() {
     let user = User::new();
     let (run, name) = busy_job(&user, "", "a b");
@@ -110,6 +113,7 @@ fn job_without_run(user: &User) -> (Running, String) {
 }
 
 #[test]
+#[ignore = "real time"]
 fn a_joined_worker_delays_no_resume_and_works_on_the_new_list() {
     let user = User::new();
     let (joined, name) = job_without_run(&user);
@@ -127,6 +131,7 @@ fn a_joined_worker_delays_no_resume_and_works_on_the_new_list() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_joined_worker_leaves_when_the_job_gets_another_command() {
     let user = User::new();
     let (joined, name) = job_without_run(&user);
@@ -139,6 +144,7 @@ fn a_joined_worker_leaves_when_the_job_gets_another_command() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_joined_worker_stops_with_a_run_that_may_halt() {
     let user = User::new();
     let (run, name) = busy_job(&user, "--halt now,fail=1 --grace 0s", "slow2 slow3");
@@ -152,6 +158,7 @@ fn a_joined_worker_stops_with_a_run_that_may_halt() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_joined_worker_leaves_the_files_to_the_same_line_typed_again() {
     let user = User::new();
     let start = || {
@@ -182,6 +189,7 @@ fn start_with_output(user: &User, options: &str, inputs: &str) -> Running {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_joined_worker_leaves_the_files_to_a_corrected_command() {
     let user = User::new();
     let first = start_with_output(&user, "--output {}.txt", "a b c");
@@ -218,6 +226,7 @@ fn await_look_at_newest_job(user: &User) {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow"]
 fn a_joined_worker_stays_if_the_newer_job_has_other_inputs() {
     let user = User::new();
     let first = start_with_output(&user, "--output {}.txt", "a b c");
@@ -241,6 +250,7 @@ fn a_joined_worker_stays_if_the_newer_job_has_other_inputs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_joined_worker_keeps_the_workdir() {
     let user = User::new();
     let mut command = user.command("run -S 1/: --prefetch 1 --workdir");
@@ -256,6 +266,7 @@ fn a_joined_worker_keeps_the_workdir() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_plain_worker_without_the_option_does_not_hide_a_collision() {
     let user = User::new();
     let run = start_with_output(&user, "--output {.}.txt", "a.mov a.avi");
@@ -269,6 +280,7 @@ fn a_plain_worker_without_the_option_does_not_hide_a_collision() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_joined_worker_says_that_the_list_was_cut_short() {
     let user = User::new();
     user.bash("mkfifo list");
@@ -292,6 +304,7 @@ fn a_joined_worker_says_that_the_list_was_cut_short() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_stdout_that_a_joined_worker_has_printed_is_warned_of() {
     let line = "echo {} >> ran; case {} in slow) until [ -e go ]; do sleep 0.02; done ;; loud) echo out ;; *) echo err >&2 ;; esac";
 
@@ -314,6 +327,7 @@ fn only_stdout_that_a_joined_worker_has_printed_is_warned_of() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_last_inputs_of_a_killed_worker_count() {
     let user = User::new();
     let (run, name) = busy_job(&user, "", "a b slow2");
@@ -328,6 +342,7 @@ fn the_last_inputs_of_a_killed_worker_count() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_without_workers_stays_while_an_added_worker_does_its_job() {
     let user = User::new();
     let mut command = user.command("run -j 1 --prefetch 1 --max-tasks 1");
@@ -347,6 +362,7 @@ fn a_run_without_workers_stays_while_an_added_worker_does_its_job() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_running_command_of_a_joined_worker_survives_a_resume_with_the_list() {
     let user = User::new();
     let (joined, name) = job_without_run(&user);
@@ -361,6 +377,7 @@ fn the_running_command_of_a_joined_worker_survives_a_resume_with_the_list() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_worker_that_joins_later_gets_the_changed_concurrency() {
     let user = User::new();
     let (run, name) = busy_job(&user, "", "slow2 slow3");

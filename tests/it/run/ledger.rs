@@ -46,6 +46,7 @@ fn unstarted_job(
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_finished_input_is_skipped_whatever_the_broker_delivers() {
     everywhere(|user, options| {
         let (name, tasks) = unstarted_job(user, options, "a b c");
@@ -73,6 +74,7 @@ fn a_finished_input_is_skipped_whatever_the_broker_delivers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_output_for_a_closed_terminal_comes_with_the_resume() {
     everywhere(|user, options| {
         let command = user.script(&format!("-j 2 {options}"), "::: slow1 slow2");
@@ -92,6 +94,7 @@ fn the_output_for_a_closed_terminal_comes_with_the_resume() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_output_for_a_closed_pipe_comes_with_the_resume() {
     everywhere(|user, options| {
         let mut command = user.script(&format!("-j 1 {options}"), "::: slow a b");
@@ -139,6 +142,7 @@ fn a_full_output_file_is_completed_by_the_line_to_copy() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_host_with_its_own_connection_acknowledges_only_what_is_recorded() {
     let mut user = User::new();
     user.url = user.url.replace("127.0.0.1", "127.1");
@@ -157,6 +161,7 @@ fn a_host_with_its_own_connection_acknowledges_only_what_is_recorded() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_task_that_was_added_keeps_the_run_going() {
     everywhere(|user, options| {
         let run = user.start(&format!("-j 1 {options}"), "slow");
@@ -176,6 +181,7 @@ fn a_task_that_was_added_keeps_the_run_going() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_of_its_own_inputs_ends_without_a_watcher() {
     let proxy = env::Proxy::start(&env::shared().url);
     let mut user = User::new();
@@ -191,6 +197,7 @@ fn a_job_of_its_own_inputs_ends_without_a_watcher() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_retry_waits_for_its_whole_backoff() {
     let user = User::new();
     let mut command = user.command("run --retries 1 --backoff 2s sh -c");
@@ -202,6 +209,7 @@ fn a_retry_waits_for_its_whole_backoff() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_old_job_is_announced_before_it_is_resumed() {
     let proxy = env::Proxy::start(&env::shared().url);
     let mut user = User::new();
@@ -235,6 +243,7 @@ fn an_old_job_is_announced_before_it_is_resumed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_bare_resume_leaves_the_jobs_of_tasks_alone() {
     let user = User::new();
     let mut command = user.command("run --retries 0 --pass-url");
@@ -250,6 +259,7 @@ fn a_bare_resume_leaves_the_jobs_of_tasks_alone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_draining_worker_with_an_added_task_keeps_the_run_going() {
     let user = User::new();
     let mut run = user.start("-j 1 -p 1 --verbose", "slow");
@@ -271,6 +281,7 @@ fn a_draining_worker_with_an_added_task_keeps_the_run_going() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_success_whose_output_was_lost_does_not_count() {
     let user = User::new();
     let mut command = user.command("run --pass-url --retries 0 sh -c");
@@ -295,6 +306,7 @@ fn a_success_whose_output_was_lost_does_not_count() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failure_after_a_closed_pipe_costs_no_other_output() {
     let user = User::new();
     let mut command = user.command("run -j 2 --retries 0 sh -c");

@@ -2,6 +2,7 @@ use super::User;
 use crate::env;
 
 #[test]
+#[ignore = "needs GNU parallel"]
 fn a_dry_run_prints_what_gnu_parallel_does_and_needs_no_broker() {
     env::require_program("parallel");
     let user = User::new();

@@ -37,6 +37,7 @@ fn whole_lines_are_printed_while_the_task_runs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn live_output_includes_failed_attempts() {
     here_and_on_a_host(|user, options| {
         let script = "printf \"try $TASK_ATTEMPT\"; [ $TASK_ATTEMPT = 2 ] && echo";
@@ -79,6 +80,7 @@ fn one_slot_on_a_terminal_is_live() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_endless_line_needs_little_memory() {
     let user = User::new();
     let mut inner = user.command("run --lb --tag sh -c");
@@ -90,6 +92,7 @@ fn an_endless_line_needs_little_memory() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_tag_precedes_each_line_and_stays_text() {
     here_and_on_a_host(|user, options| {
         let script = "printf 'x\\ny'; echo z >&2";
@@ -129,6 +132,7 @@ fn only_the_open_line_of_a_failed_task_is_completed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reader_that_has_seen_enough_gets_one_line() {
     here_and_on_a_host(|user, options| {
         let mut command = user.command(&format!("run {options} sh -c"));
@@ -156,6 +160,7 @@ fn a_reader_that_has_seen_enough_gets_one_line() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn ctrl_z_suspends_the_commands_and_their_timeout() {
     here_and_on_a_host(|user, options| {
         // Without the subshell, dash uses vfork, and never shows as stopped if its child stops before exec.
@@ -180,6 +185,7 @@ fn ctrl_z_suspends_the_commands_and_their_timeout() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn waiting_for_a_slow_reader_does_not_count_toward_the_timeout() {
     let user = User::new();
     let inner = user.command("run --lb --retries 0 --timeout 3s seq ::: 200000");

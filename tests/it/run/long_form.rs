@@ -36,6 +36,7 @@ fn the_same_line_runs_what_is_left_of_its_list() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn equal_inputs_are_counted_and_keep_their_numbers() {
     let user = User::new();
     let run = |inputs: &str| {
@@ -55,6 +56,7 @@ fn equal_inputs_are_counted_and_keep_their_numbers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn another_command_continues_a_job_only_by_name() {
     let user = User::new();
     user.worker("run --retries 0 test a = ::: a b").expect(1);
@@ -83,6 +85,7 @@ fn a_corrected_command_needs_no_list_on_a_terminal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_word_after_resume_is_a_name_or_the_command() {
     let (user, name) = (User::new(), env::unique("named"));
     user.worker(&format!("run -q {name} true ::: a")).expect(0);
@@ -155,6 +158,7 @@ fn a_job_runs_once_at_a_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_list_that_was_cut_short_is_finished_by_the_printed_line() {
     let user = User::new();
     user.write("list", "a\nb\n");
@@ -168,6 +172,7 @@ fn a_list_that_was_cut_short_is_finished_by_the_printed_line() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn held_output_is_printed_in_the_order_of_the_new_list() {
     let user = User::new();
     let mut run = user.start("-k -j 2 -p 2 --resume", "slow a b");
@@ -182,6 +187,7 @@ fn held_output_is_printed_in_the_order_of_the_new_list() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_task_that_somebody_has_added_stays() {
     let user = User::new();
     user.again("--max-tasks 1 -j 1", "a dropped b").expect(75);
@@ -191,6 +197,7 @@ fn a_task_that_somebody_has_added_stays() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_retry_of_an_earlier_list_is_not_awaited() {
     let user = User::new();
     let mut run = env::spawn(user.command("run --backoff 1h --backoff-max 1h test -e ::: fixed"));
@@ -203,6 +210,7 @@ fn the_retry_of_an_earlier_list_is_not_awaited() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_another_worker_has_done_or_holds_does_not_run_twice() {
     let user = User::new();
     user.again("--max-tasks 1 -j 1", "a b slow c").expect(75);
@@ -222,6 +230,7 @@ fn what_another_worker_has_done_or_holds_does_not_run_twice() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_file_that_the_next_call_would_empty_is_pointed_out() {
     let user = User::new();
     let run = |rest: &str| {
@@ -314,6 +323,7 @@ fn a_job_beyond_the_limit_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_named_job_says_how_its_line_differs() {
     let (user, name) = (User::new(), env::unique("named"));
     let run = |start: &str, rest: &str| {
@@ -343,6 +353,7 @@ fn a_job_that_is_named_like_a_program_does_not_take_its_arguments_as_a_command()
 }
 
 #[test]
+#[ignore = "slow"]
 fn added_tasks_do_not_hide_what_another_worker_has_done() {
     let user = User::new();
     user.again("--max-tasks 1 -j 1", "a b c").expect(75);
@@ -356,6 +367,7 @@ fn added_tasks_do_not_hide_what_another_worker_has_done() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_history_of_the_latest_list_is_found_behind_any_number_of_messages() {
     let user = User::new();
     user.again("--max-tasks 1 -j 1", "a b c d").expect(75);

@@ -4,6 +4,7 @@ use std::fs;
 use std::net::TcpListener;
 
 #[test]
+#[ignore = "slow"]
 fn subcommands_find_a_job_by_its_name_or_as_the_last_one() {
     let user = User::new();
     user.start("--retries 0", "older").ended().expect(0);

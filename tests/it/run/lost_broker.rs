@@ -55,6 +55,7 @@ fn cut_while_declaring(user: &mut User, name: &str, options: &str) -> Ended {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_queue_whose_declaration_was_cut_keeps_its_record() {
     let mut user = User::new();
     let retried = cut_while_declaring(&mut user, &env::unique("retried"), "");
@@ -68,6 +69,7 @@ fn a_queue_whose_declaration_was_cut_keeps_its_record() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_outlives_its_queue() {
     let user = User::new();
     let mut run = user.start("-k -j 2 -p 2", "slow a");
@@ -102,6 +104,7 @@ fn a_job_outlives_its_queue() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn inputs_that_are_gone_from_the_queue_are_sent_again() {
     let user = User::new();
     user.start("-j 1 --max-tasks 1", "a b").ended().expect(75);
@@ -114,6 +117,7 @@ fn inputs_that_are_gone_from_the_queue_are_sent_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn pruning_keeps_the_ledger_of_a_line() {
     let user = User::new();
     user.again("", "a c").expect(0);
@@ -126,6 +130,7 @@ fn pruning_keeps_the_ledger_of_a_line() {
 
 /// Each call has a name, a machine ID and processes of its own, so its broker is killed when it ends.
 #[test]
+#[ignore = "needs namespaces"]
 fn a_job_follows_its_user_to_the_next_node() {
     const NAMESPACES: [&str; 6] = [
         "--map-root-user",

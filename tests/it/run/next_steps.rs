@@ -5,6 +5,7 @@ use serde_json::Value;
 use std::fs;
 
 #[test]
+#[ignore = "slow"]
 fn a_failed_run_ends_with_each_cause_once() {
     let user = User::new();
     let line = "'case {} in a) ;; x*) echo bad >&2; exit 2 ;; *) echo no {} >&2; exit 3 ;; esac'";
@@ -30,6 +31,7 @@ fn a_failed_run_ends_with_each_cause_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_first_retry_is_explained_unless_retries_were_asked_for() {
     let user = User::new();
     let notes = |options| {
@@ -43,6 +45,7 @@ fn the_first_retry_is_explained_unless_retries_were_asked_for() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_short_job_ends_with_one_line_and_is_named_after_its_program() {
     let user = User::new();
     for line in [
@@ -60,6 +63,7 @@ fn a_short_job_ends_with_one_line_and_is_named_after_its_program() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_that_has_stopped_says_why_and_how_it_goes_on() {
     for (signal, reason) in [
         (Signal::HUP, "its terminal was closed"),
@@ -128,6 +132,7 @@ fn the_name_of_a_job_gets_its_option() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_long_job_points_to_its_history() {
     let user = User::new();
     let ended = user.worker("run sleep ::: 10").expect(0);
@@ -138,6 +143,7 @@ fn a_long_job_points_to_its_history() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_next_line_has_the_file_before_any_output_and_the_list_if_it_is_needed() {
     let user = User::new();
     user.bash("worker run --retries 0 false ::: a > out")
@@ -164,6 +170,7 @@ fn the_history_accounts_for_a_list_that_was_sent_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_added_tasks_keep_an_old_job() {
     let user = User::new();
     user.worker("run --retries 0 test a = ::: a b").expect(1);
@@ -178,6 +185,7 @@ fn only_added_tasks_keep_an_old_job() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replaced_inputs_that_have_left_the_queue_hide_no_added_task() {
     let user = User::new();
     user.worker("run -j 1 --backoff 1h --max-tasks 2 test a = ::: a b c d e")
@@ -194,6 +202,7 @@ fn replaced_inputs_that_have_left_the_queue_hide_no_added_task() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_tasks_of_a_list_that_was_cut_without_a_broker_keep_no_old_job() {
     let user = User::new();
     user.worker("run -j 1 --max-tasks 1 true ::: a b c")

@@ -37,6 +37,7 @@ fn check_days(changes: [&str; 3], arguments: &str, runs: [usize; 3]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_named_job_with_output_runs_every_night() {
     let name = env::unique("nightly");
     let arguments =
@@ -45,6 +46,7 @@ fn a_named_job_with_output_runs_every_night() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restored_file_is_not_edited_twice() {
     let arguments =
         "--output done/{/} 'echo >> ../runs; echo signed >> {} && touch {out}' ::: in/*";
@@ -65,6 +67,7 @@ fn a_database_that_all_inputs_name_may_change() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_copied_project_replaces_its_extra_files_and_directories() {
     let arguments = "--extra-files keep --output out/{/} \
         'echo >> ../runs; sort {} > {out}; wc {} > {out}.index; mkdir {out}.d; cp {} {out}.d' ::: in/*";
@@ -73,12 +76,14 @@ fn a_copied_project_replaces_its_extra_files_and_directories() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_copied_project_may_list_its_outputs() {
     let arguments = "--output {.}.jpg 'echo >> ../runs; cp {} {out}' ::: in/*";
     check_days(["", COPY, ""], arguments, [1, 1, 1]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_command_may_consume_its_input_and_leave_a_log() {
     let arguments = "--extra-files delete --output out/{/} \
         'echo >> ../runs; sort {} > {out} 2> {out}.log && echo ok >> {out}.log && rm {}' ::: in/*";
@@ -86,12 +91,14 @@ fn a_command_may_consume_its_input_and_leave_a_log() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn force_archives_a_directory_whose_files_come_and_go() {
     let arguments = "--force --output {}.tar 'echo >> ../runs; tar -cf {out} {}' ::: in";
     check_days(["", "rm in/1", "rm in/2"], arguments, [1, 1, 1]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_transferred_script_may_leave_a_cache_and_unpack_a_large_base_file() {
     let arguments = "-S : --transfer --workdir ../scratch --basefile ref.gz --output out/{/} \
         'echo >> \"$XDG_STATE_HOME/../work/runs\"; mkdir __pycache__; gunzip -k ref.gz && cat ref {} > {out} && rm ref' ::: in/*";

@@ -16,6 +16,7 @@ fn stdout_has_each_output_in_one_piece_and_nothing_else() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_the_last_attempt_prints() {
     let user = User::new();
     let mut command = user.command("run -j 1 --backoff 1ms sh -c");
@@ -29,6 +30,7 @@ fn only_the_last_attempt_prints() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_last_attempt_with_other_stderr_is_shown_although_its_last_line_is_the_same() {
     let line = r#"worker run --retries 1 --backoff 10ms \
         'test -e {} && echo real cause >&2; touch {}; echo "make: Error 1" >&2; exit 2' ::: a"#;
@@ -36,6 +38,7 @@ fn a_last_attempt_with_other_stderr_is_shown_although_its_last_line_is_the_same(
 }
 
 #[test]
+#[ignore = "slow"]
 fn retries_that_fail_alike_are_shown_once() {
     here_and_on_a_host(|user, options| {
         let run = |verbosity: &str| {
@@ -59,6 +62,7 @@ fn retries_that_fail_alike_are_shown_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_retry_with_another_error_and_a_recovery_are_shown() {
     let line =
         "'[ $TASK_ATTEMPT = 3 ] || { echo error $TASK_ATTEMPT of {} >&2; exit $TASK_ATTEMPT; }'";
@@ -70,6 +74,7 @@ fn a_retry_with_another_error_and_a_recovery_are_shown() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keep_order_holds_output_of_any_size() {
     let user = User::new();
     let script = "case $0 in 1) until [ -e 3 ]; do sleep 0.02; done;; 2) head -c 20000000 /dev/zero;; esac; \
@@ -107,6 +112,7 @@ fn failures_end_with_their_causes_and_with_commands_that_work() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_task_that_is_gone_without_success_fails_the_job() {
     std::thread::scope(|scope| {
         for removal in ["purge --yes", "cancel --body a"] {
@@ -165,6 +171,7 @@ fn a_terminal_shows_the_progress_below_the_output() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_a_terminal_verbose_names_the_input_that_holds_a_job_up() {
     let user = User::new();
     let mut run = user.start("--verbose -j 2", "a slow");
@@ -176,6 +183,7 @@ fn without_a_terminal_verbose_names_the_input_that_holds_a_job_up() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_progress_counts_retries_and_names_the_input_that_holds_it_up() {
     let user = User::new();
     let script = "[ $1 = bad ] && exec test -e go; until [ -e go ]; do sleep 0.1; done";
@@ -207,6 +215,7 @@ fn an_ok_exit_code_is_a_success_on_any_host() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_needs_no_history() {
     let (broker, mut user, name) = (env::shared(), User::new(), env::unique("no-history"));
     let rights = "^(?!.*history$)";
@@ -253,6 +262,7 @@ fn a_full_ledger_stops_the_job_on_a_terminal_too() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn output_that_went_elsewhere_is_reported() {
     let user = User::new();
     user.start("--max-tasks 1", "a b").ended().expect(75);
@@ -279,6 +289,7 @@ fn the_summary_shows_the_names_of_columns() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_summary_says_that_stdout_holds_partial_output() {
     let remark = "stdout holds partial output of 1 failed input\n";
     // `a` ends last, so that `-k` holds the other outputs back.

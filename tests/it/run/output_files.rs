@@ -37,6 +37,7 @@ fn listing(user: &User) -> String {
 }
 
 #[test]
+#[ignore = "real time"]
 fn a_failure_or_a_timeout_leaves_nothing_and_keeps_the_older_result() {
     let user = User::new();
     user.bash("mkdir out; echo old > out/bad2.txt; touch -d -1min out/bad2.txt; touch bad2");
@@ -50,6 +51,7 @@ fn a_failure_or_a_timeout_leaves_nothing_and_keeps_the_older_result() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_terminated_or_killed_attempt_leaves_no_file_and_the_next_call_cleans_up() {
     let user = User::new();
     let terminated = start(&user, "--grace 0s", "slow");
@@ -163,6 +165,7 @@ fn a_second_input_with_the_same_output_fails_also_when_the_job_is_resumed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn skipping_says_what_it_may_hide() {
     let user = User::new();
     let in_place = "cannot edit a file in place";
@@ -186,6 +189,7 @@ fn skipping_says_what_it_may_hide() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn mistakes_are_refused_before_anything_runs() {
     let user = User::new();
     for (words, error) in [
@@ -225,6 +229,7 @@ fn a_plain_worker_has_the_option_too_and_keeps_the_body_on_stdin() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_the_option_the_summary_lists_the_inputs_that_started_again() {
     let user = User::new();
     user.write("fixed", "");
@@ -278,6 +283,7 @@ fn a_moved_input_outlasts_a_kill_even_beside_an_older_result() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_final_name_that_a_failed_command_wrote_is_never_up_to_date() {
     let user = User::new();
     let line = "worker run --output out/{} \

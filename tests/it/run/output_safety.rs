@@ -41,6 +41,7 @@ fn an_input_that_has_lost_a_file_fails_in_that_call_and_runs_in_the_next() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_next_call_reports_what_a_killed_attempt_has_taken_and_fails_its_input_once() {
     let user = User::new();
     user.bash("mkdir d; echo only > d/1; touch d/2");
@@ -62,6 +63,7 @@ fn the_next_call_reports_what_a_killed_attempt_has_taken_and_fails_its_input_onc
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_output_whose_input_was_consumed_is_set_aside_unless_forced() {
     let user = User::new();
     let call = |content: &str, option: &str| {
@@ -138,6 +140,7 @@ fn extra_files_are_deleted_with_one_warning_unless_the_option_says_so() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn kept_extra_files_replace_only_their_earlier_versions() {
     let user = User::new();
     let line = format!(
@@ -179,6 +182,7 @@ fn an_extra_file_replaces_neither_an_input_nor_a_file_of_another_output() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_smaller_set_leaves_no_extra_file_of_the_older_one() {
     let user = User::new();
     let line =
@@ -203,6 +207,7 @@ fn extra_files_outlast_their_input_unless_the_option_says_otherwise() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_listed_file_of_the_users_is_never_replaced() {
     let user = User::new();
     user.bash("echo original > a.jpg; touch -d -1hour a.jpg; echo converted > a.gif");
@@ -241,6 +246,7 @@ fn a_listed_output_does_not_block_the_input_that_it_was_made_from() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_directory_in_the_way_is_a_failure_and_an_empty_one_is_no_result() {
     let user = User::new();
     let line =
@@ -256,6 +262,7 @@ fn a_directory_in_the_way_is_a_failure_and_an_empty_one_is_no_result() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn out_without_output_is_reported_and_a_corrected_command_keeps_the_option() {
     let user = User::new();
     let warning = "without --output, `{out}` is plain text";
@@ -274,6 +281,7 @@ fn out_without_output_is_reported_and_a_corrected_command_keeps_the_option() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_files_of_an_attempt_are_no_inputs() {
     let user = User::new();
     let list = "printf '%s\\n' a in/.wq-0123456789abcdef in/.wq-0123456789abcdef/x/b c";
@@ -300,6 +308,7 @@ fn an_error_that_quotes_out_shows_the_final_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn editing_in_place_is_reported_in_every_spelling() {
     let user = User::new();
     user.bash("echo 1 > a; printf 'file\\na\\n' > rows.csv; ln -s . link");
@@ -362,6 +371,7 @@ fn an_edited_extra_file_is_set_aside_although_its_output_has_lost_the_stamp() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_input_file_that_the_command_saves_anew_sets_nothing_aside() {
     let script = "echo some text > a
         for day in 1 2 3; do worker run --quiet --force --output {}.n 'sed -i s/s// {}; wc -c < {} > {out}' ::: a; done; ls -A";

@@ -9,6 +9,7 @@ fn stdout(user: &User, line: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replaced_input_is_noticed_whatever_its_time() {
     let user = User::new();
     user.bash(&format!("echo 1 > a; {COPY}")).expect(0);
@@ -26,6 +27,7 @@ fn a_replaced_input_is_noticed_whatever_its_time() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_input_from_the_future_runs_once_or_is_reported() {
     let user = User::new();
     user.bash(&format!("touch -d +3hours a; {COPY}")).expect(0);
@@ -39,6 +41,7 @@ fn an_input_from_the_future_runs_once_or_is_reported() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_edited_output_is_set_aside_when_its_input_changes() {
     let user = User::new();
     user.bash(&format!("echo 1 > a; {COPY}; echo edited > a.out"))
@@ -51,6 +54,7 @@ fn an_edited_output_is_set_aside_when_its_input_changes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn touch_makes_an_output_up_to_date() {
     let user = User::new();
     user.bash(&format!(
@@ -73,6 +77,7 @@ fn a_copied_project_remakes_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_input_that_changes_during_its_command_is_reported_unless_the_output_is_a_marker() {
     let user = User::new();
     user.write("a", "1\n");
@@ -88,6 +93,7 @@ fn an_input_that_changes_during_its_command_is_reported_unless_the_output_is_a_m
 }
 
 #[test]
+#[ignore = "slow"]
 fn another_command_is_counted_and_force_keeps_the_old_file_until_it_succeeds() {
     let user = User::new();
     user.bash(&format!("echo 1 > a; {COPY}")).expect(0);
@@ -149,6 +155,7 @@ fn a_column_that_only_names_the_output_is_no_input_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_force_replaces_a_directory_and_sets_aside_one_that_was_not_made_here() {
     let user = User::new();
     let line = "--output out/{} 'mkdir {out}; cp {} {out}/copy' :::";

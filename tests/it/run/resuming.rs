@@ -38,6 +38,7 @@ fn an_interrupted_job_continues_where_it_was() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_killed_job_keeps_its_order_and_its_held_output() {
     let user = User::new();
     let mut run = user.start("-k -j 2 -p 2", "a slow1 b c slow2 d");
@@ -87,6 +88,7 @@ fn dead_letters_run_again_in_the_recorded_directory() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_follows_its_directory_with_workdir() {
     for hosts in ["", "-S :"] {
         let user = User::new();
@@ -107,6 +109,7 @@ fn a_job_follows_its_directory_with_workdir() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_tasks_directory_moves_with_the_jobs() {
     let user = User::new();
     fs::create_dir_all(user.path("old/sub")).unwrap();
@@ -121,6 +124,7 @@ fn the_tasks_directory_moves_with_the_jobs() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn a_list_that_was_cut_short_never_succeeds() {
     // Ctrl+C may end the writer of the list up to 100 ms before it reaches the reader. On a busy machine, it
     // takes several tries to be that quick.
@@ -152,6 +156,7 @@ fn a_list_that_was_cut_short_never_succeeds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_file_is_sent_whole_in_spite_of_ctrl_c() {
     let user = User::new();
     user.write("list", format!("slow\n{}", env::numbered(20_000)));
@@ -165,6 +170,7 @@ fn a_file_is_sent_whole_in_spite_of_ctrl_c() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_list_with_an_error_runs_as_far_as_it_was_sent() {
     let user = User::new();
     user.start("--max-tasks 1", "a b c").ended().expect(75);
@@ -186,6 +192,7 @@ fn a_list_with_an_error_runs_as_far_as_it_was_sent() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn a_pipe_may_end_just_after_the_worker() {
     // The run gives up the pipe a second after the worker has stopped. A try that took longer proves nothing.
     let sent = env::with_set_up("a prompt end of the pipe", || {
@@ -230,6 +237,7 @@ fn output_that_ctrl_c_has_cut_off_comes_with_the_resume() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_kill_does_not_hide_a_task_that_is_gone_without_success() {
     std::thread::scope(|scope| {
         for (options, removal, totals) in [
@@ -254,6 +262,7 @@ fn a_kill_does_not_hide_a_task_that_is_gone_without_success() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_resume_reads_paths_where_it_is_typed_and_keeps_no_bad_option() {
     let user = User::new();
     let mut first = user.command("run --retries 0 -S : --workdir");

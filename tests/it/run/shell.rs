@@ -38,6 +38,7 @@ fn without_bash_a_line_runs_in_sh() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_records_its_line_as_typed_and_resumes_it() {
     let user = User::new();
     let line = "worker run --retries 0 'test -e fixed && echo {2} {1}' ::: 'a b' ::: c";
@@ -72,6 +73,7 @@ fn what_no_retry_can_fix_costs_at_most_one_attempt() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn a_timeout_ends_the_children_of_a_line() {
     let user = User::new();
     let line = r#"worker run --retries 0 --timeout 1s 'sh -c "echo \$\$ > pid; exec sleep 600" | cat # {}' ::: a"#;
@@ -88,6 +90,7 @@ fn a_timeout_ends_the_children_of_a_line() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_a_command_each_input_is_one() {
     let user = User::new();
     user.write("list", "echo a | tr a b\ncat; echo \"$#\"\n");

@@ -3,6 +3,7 @@ use super::live::here_and_on_a_host;
 use crate::env;
 
 #[test]
+#[ignore = "slow"]
 fn an_error_follows_the_output_of_its_input() {
     here_and_on_a_host(|user, options| {
         let line = "'echo == {}; [ {} != a ] || until [ -e c ]; do sleep 0.02; done; touch {}; echo no {} >&2'";
@@ -41,6 +42,7 @@ fn a_held_error_outlasts_a_kill() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn output_is_read_until_its_pipe_closes() {
     let user = User::new();
     let late = user
@@ -70,6 +72,7 @@ fn a_process_that_stays_is_awaited_only_once() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn a_plain_worker_only_warns_about_a_process_that_stays() {
     let queue = env::Admin::new(env::shared(), "late");
     env::new_task(env::shared(), &queue.queue, &["--each", "a", "b"]).expect(0);
@@ -104,6 +107,7 @@ fn a_meter_is_live_and_each_piece_has_its_tag() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_quiet_run_places_the_error_of_an_input_that_has_recovered() {
     let user = User::new();
     let run = |noise: &str| {
@@ -132,6 +136,7 @@ fn a_tag_obeys_the_users_escapes_but_not_those_of_an_input() {
 }
 
 #[test]
+#[ignore = "needs GNU parallel"]
 fn gnu_parallel_can_retry_a_command_of_several_lines() {
     let user = User::new();
     let line = r"$'test -e ready || exit 1\nif true; then\n\ttouch {}.out\nfi'";
@@ -143,6 +148,7 @@ fn gnu_parallel_can_retry_a_command_of_several_lines() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn a_suspension_does_not_use_up_the_wait_for_late_output() {
     let user = User::new();
     let mut command = user.command("run --quiet");

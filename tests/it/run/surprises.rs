@@ -26,6 +26,7 @@ fn check(cases: &[(&str, &str)]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_name_that_another_shell_would_split_gets_a_warning() {
     check(&[
         (r#"'ssh host "echo {}"' ::: 'a b' 'c d'"#, "another shell"),
@@ -43,6 +44,7 @@ fn a_name_that_another_shell_would_split_gets_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_command_that_is_taken_for_a_program_gets_a_warning() {
     check(&[
         ("'{} | cat' ::: 'echo a' 'echo b'", "is not a program"),
@@ -69,6 +71,7 @@ fn a_duration_in_months_gets_a_note_with_and_without_a_subcommand() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_spelling_with_another_meaning_gets_a_warning() {
     check(&[
         ("-C , echo {2} ::: 'a, b'", "with a space"),
@@ -91,6 +94,7 @@ fn a_spelling_with_another_meaning_gets_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ordinary_inputs_pass_the_check_for_arithmetic() {
     let user = User::new();
     for (line, input, output) in [
@@ -118,6 +122,7 @@ fn ordinary_inputs_pass_the_check_for_arithmetic() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_placeholder_never_becomes_empty() {
     let user = User::new();
     for path in ["{}/tmp", r#""$(dirname {})/tmp""#] {
@@ -128,6 +133,7 @@ fn a_placeholder_never_becomes_empty() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_advice_of_a_refusal_works() {
     let user = User::new();
     user.write("a.txt", "x\n");

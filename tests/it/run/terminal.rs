@@ -49,6 +49,7 @@ fn the_bar_gives_way_to_output_in_a_pipe() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_in_the_background_draws_no_bar() {
     let user = User::new();
     let (mut terminal, pid) = typed(&user, "worker run ./task ::: a");
@@ -66,6 +67,7 @@ fn a_run_in_the_background_draws_no_bar() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ctrl_z_does_nothing_where_nobody_could_continue_the_run() {
     for line in [
         "x=$(worker run ./task ::: a)",
@@ -82,6 +84,7 @@ fn ctrl_z_does_nothing_where_nobody_could_continue_the_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_quick_fg_continues_a_script_with_hosts() {
     let user = User::new();
     let (mut terminal, _) = typed(&user, "bash -c 'worker run -S : ./task ::: a; true'");
@@ -192,6 +195,7 @@ fn a_meter_is_erased_before_other_text_and_kept_by_its_own_line_feed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_runs_in_a_pipeline_keep_their_summaries_whole() {
     let user = User::new();
     let names = ["one", "two"].map(env::unique);

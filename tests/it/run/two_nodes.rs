@@ -17,6 +17,7 @@ fn forget_lock(user: &User) {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn a_free_lock_does_not_let_a_second_node_take_a_running_job() {
     if !env::may_unshare(&NAMESPACES) {
         return;
@@ -43,6 +44,7 @@ fn a_free_lock_does_not_let_a_second_node_take_a_running_job() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn a_silent_node_loses_its_job_and_stops_when_it_wakes() {
     if !env::may_unshare(&NAMESPACES) {
         return;

@@ -39,6 +39,7 @@ fn a_workdir_has_one_job_however_it_is_spelt() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_changed_link_continues_the_job_and_the_real_directories_keep_their_own() {
     let user = User::new();
     let within = |directory: &str| format!("cd {directory}; call cat ::: a b");
@@ -101,6 +102,7 @@ fn the_short_form_says_that_a_newer_job_has_finished_its_inputs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_group_that_is_run_by_hand_does_not_hide_a_list_that_has_grown() {
     let user = User::new();
     let line = "-n 2 --stdin paste -s -d ''";
@@ -149,6 +151,7 @@ fn a_renamed_directory_keeps_its_files_and_its_log() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_latest_job_that_has_an_input_decides() {
     let user = User::new();
     let line = "'test ! -e no-{} && echo {#}{}'";
@@ -194,6 +197,7 @@ fn the_successes_of_several_jobs_need_no_broker() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_without_resume_starts_over_and_the_next_call_says_so() {
     for list in ["::: a b c", "< <(echo a; exec sleep 5 2>&-)"] {
         let user = User::new();
@@ -225,6 +229,7 @@ fn a_running_job_of_the_line_is_not_overtaken() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_call_says_what_it_repeats_and_how_to_avoid_that() {
     let user = User::new();
     user.silently("mkdir draft other; cd draft; call echo ::: a b");
@@ -254,6 +259,7 @@ fn a_call_says_what_it_repeats_and_how_to_avoid_that() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_line_with_one_more_argument_says_once_that_it_repeats() {
     let user = User::new();
     user.silently("call echo {} monday ::: a");
@@ -296,6 +302,7 @@ fn another_value_of_a_variable_is_reported_once_and_not_stored() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_trial_without_resume_is_told_once_that_older_results_count() {
     let user = User::new();
     let night = "worker run --quiet echo ::: a; call echo ::: a b c";
@@ -316,6 +323,7 @@ fn the_same_inputs_in_a_new_temporary_directory_are_no_repeat() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_that_has_lost_its_memory_says_so() {
     let old_record =
         r#"sed -i 's/"source"/"unknown"/; s/"keeps_ledger": true/"x": 0/' "$job/record.json""#;
@@ -337,6 +345,7 @@ fn a_job_that_has_lost_its_memory_says_so() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_skipped_file_that_has_changed_is_named_once() {
     let user = User::new();
     let call = "call 'echo edited >> {}; echo {}' ::: in/*";
@@ -361,6 +370,7 @@ fn a_skipped_file_that_has_changed_is_named_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_steps_with_a_date_warn_only_in_the_first_night() {
     let user = User::new();
     user.silently("call echo monday ::: a");
@@ -421,6 +431,7 @@ fn a_job_without_whole_fingerprints_gets_them_when_it_skips_its_inputs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_line_in_the_warning_redoes_the_changed_files() {
     for (line, names) in [
         ("'cp {} out/{}'", "a b c d"),
@@ -445,6 +456,7 @@ fn the_line_in_the_warning_redoes_the_changed_files() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_column_may_name_the_changed_file() {
     let user = User::new();
     user.write("rows", "size,file\n1,a\n");
@@ -467,6 +479,7 @@ fn the_warning_about_a_changed_file_also_comes_beside_work() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_month_of_ordinary_calls_prints_nothing() {
     let (user, name) = (User::new(), env::unique("inbox"));
     let month = format!(

@@ -73,6 +73,7 @@ fn after_the_double_dash_the_new_words_belong_to_the_command() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn a_missing_default_broker_names_the_command_that_starts_one() {
     const NAMESPACES: [&str; 2] = ["--map-root-user", "--net"];
     if !env::may_unshare(&NAMESPACES) {

@@ -8,6 +8,7 @@ const HELD_ONCE: &str = r#"
 [ "$1" != bad ] && touch "done.$1""#;
 
 #[test]
+#[ignore = "needs sshd"]
 fn the_failures_of_a_lost_worker_count() {
     for options in [
         "--exit-when-empty --retries 0 --quiet",
@@ -26,6 +27,7 @@ fn the_failures_of_a_lost_worker_count() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn the_exit_of_another_worker_does_not_make_up_for_a_loss() {
     let Some(hosts) = Hosts::new(&["a", "b"]) else {
         return;
@@ -42,6 +44,7 @@ fn the_exit_of_another_worker_does_not_make_up_for_a_loss() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_command_cannot_pass_for_its_worker() {
     const STDOUT: &str = " [*] Waiting for messages. To exit press CTRL+C\n\
         \x1b[1m\x1b[31m [!] Failed\x1b[0m\n";

@@ -36,6 +36,7 @@ fn assert_requeued(hosts: &Hosts) {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn each_unusable_host_is_named_once_with_the_reason() {
     let Some(mut hosts) = Hosts::new(&["good"]) else {
         return;
@@ -133,6 +134,7 @@ fn each_unusable_host_is_named_once_with_the_reason() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_cut_connection_costs_no_task_and_the_host_returns() {
     let Some((hosts, mut launcher)) = busy("--until-done --heartbeat 10m") else {
         return;
@@ -148,6 +150,7 @@ fn a_cut_connection_costs_no_task_and_the_host_returns() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_frozen_host_costs_no_task() {
     let Some((hosts, launcher)) = busy("--until-done --heartbeat 3s") else {
         return;
@@ -165,6 +168,7 @@ fn a_frozen_host_costs_no_task() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_frozen_worker_counts_as_silent() {
     let Some((hosts, launcher)) = busy("--until-done") else {
         return;
@@ -180,6 +184,7 @@ fn a_frozen_worker_counts_as_silent() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_killed_launcher_leaves_nothing_behind() {
     let Some((hosts, mut launcher)) = busy("--until-done --heartbeat 10m") else {
         return;
@@ -189,6 +194,7 @@ fn a_killed_launcher_leaves_nothing_behind() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn ctrl_c_drains_all_hosts() {
     let Some((hosts, mut launcher)) = busy("--until-done") else {
         return;
@@ -206,6 +212,7 @@ fn ctrl_c_drains_all_hosts() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_second_ctrl_c_stops_all_hosts() {
     let Some((hosts, mut launcher)) = busy("-j 1") else {
         return;
@@ -220,6 +227,7 @@ fn a_second_ctrl_c_stops_all_hosts() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_closed_stdout_stops_all_hosts() {
     let Some(hosts) = Hosts::new(&["a"]) else {
         return;

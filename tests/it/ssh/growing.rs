@@ -31,6 +31,7 @@ fn assert_whole(hosts: &Hosts) {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_further_host_joins_and_the_summary_names_those_that_are_missing() {
     let Some(hosts) = Hosts::new(&["a", "b", "c"]) else {
         return;
@@ -52,6 +53,7 @@ fn a_further_host_joins_and_the_summary_names_those_that_are_missing() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_host_that_comes_back_keeps_its_slots() {
     let Some(hosts) = Hosts::new(&["a"]) else {
         return;
@@ -71,6 +73,7 @@ fn a_host_that_comes_back_keeps_its_slots() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn the_recipe_with_a_store_runs_on_a_host_that_lacks_the_directory() {
     env::require_program("rsync");
     let Some(mut hosts) = Hosts::new(&[]) else {
@@ -109,6 +112,7 @@ fn the_recipe_with_a_store_runs_on_a_host_that_lacks_the_directory() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_finished_job_ends_the_calls_whose_hosts_are_lost() {
     let Some(hosts) = Hosts::new(&["a", "b"]) else {
         return;
@@ -158,6 +162,7 @@ fn count_outputs(hosts: &Hosts) -> usize {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_host_whose_files_do_not_arrive_is_left_out() {
     let Some(hosts) = hosts_with_an_unshared_disk() else {
         return;
@@ -183,6 +188,7 @@ fn a_host_whose_files_do_not_arrive_is_left_out() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn an_input_whose_file_stays_on_an_added_host_is_not_done() {
     let Some(hosts) = hosts_with_an_unshared_disk() else {
         return;
@@ -201,6 +207,7 @@ fn an_input_whose_file_stays_on_an_added_host_is_not_done() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_later_call_revokes_the_inputs_whose_files_are_still_missing() {
     let Some(hosts) = hosts_with_an_unshared_disk() else {
         return;
@@ -229,6 +236,7 @@ fn a_later_call_revokes_the_inputs_whose_files_are_still_missing() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn files_that_no_host_shares_count_with_a_warning() {
     let Some(hosts) = hosts_with_an_unshared_disk() else {
         return;

@@ -15,6 +15,7 @@ use std::{fs, thread};
 const MEET: &str = r#"touch "$(hostname)"; until [ -e a ] && [ -e b ]; do sleep 0.02; done"#;
 
 #[test]
+#[ignore = "needs sshd"]
 fn every_login_shell_runs_the_same_job_from_one_copy() {
     const SHELLS: [&str; 4] = ["bash", "zsh", "fish", "tcsh"];
     let Some(mut hosts) = Hosts::without_worker(&[]) else {
@@ -74,6 +75,7 @@ fn every_login_shell_runs_the_same_job_from_one_copy() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn the_output_is_that_of_one_worker() {
     let Some(hosts) = Hosts::without_worker(&["a", "b"]) else {
         return;
@@ -107,6 +109,7 @@ fn the_output_is_that_of_one_worker() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_launcher_in_the_background_does_not_suggest_ctrl_c() {
     let Some(hosts) = Hosts::new(&["a"]) else {
         return;
@@ -124,6 +127,7 @@ fn a_launcher_in_the_background_does_not_suggest_ctrl_c() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn lines_are_never_torn() {
     let Some(hosts) = Hosts::new(&["a", "b"]) else {
         return;
@@ -148,6 +152,7 @@ fn lines_are_never_torn() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn the_output_of_a_task_stays_together() {
     let Some(hosts) = Hosts::new(&["a", "b"]) else {
         return;
@@ -163,6 +168,7 @@ fn the_output_of_a_task_stays_together() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn few_tasks_finish_ahead_of_a_slow_reader() {
     const TASKS: usize = 300;
     let Some(hosts) = Hosts::new(&[]) else {
@@ -190,6 +196,7 @@ fn few_tasks_finish_ahead_of_a_slow_reader() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn slots_are_per_host_and_warnings_name_it() {
     let Some(hosts) = Hosts::new(&["a", "b"]) else {
         return;
@@ -213,6 +220,7 @@ fn slots_are_per_host_and_warnings_name_it() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn the_password_is_in_no_argument_and_no_file() {
     const PASSWORD: &str = "s3cretPassw0rd";
     let Some(hosts) = Hosts::new(&["a"]) else {
@@ -238,6 +246,7 @@ fn the_password_is_in_no_argument_and_no_file() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_host_that_cannot_run_the_copy_uses_its_own_worker_of_the_same_version() {
     let Some(mut hosts) = Hosts::new(&[]) else {
         return;
@@ -260,6 +269,7 @@ fn a_host_that_cannot_run_the_copy_uses_its_own_worker_of_the_same_version() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn local_credential_files_work_on_a_host_that_lacks_them() {
     let Some(mut hosts) = Hosts::new(&[]) else {
         return;
@@ -278,6 +288,7 @@ fn local_credential_files_work_on_a_host_that_lacks_them() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_run_on_hosts_keeps_the_order_and_is_resumed_on_others() {
     let Some(hosts) = Hosts::new(&["a", "b"]) else {
         return;

@@ -44,6 +44,7 @@ fn assert_no_overlap(hosts: &Hosts, task: &str) {
 }
 
 #[test]
+#[ignore = "real time, needs sshd"]
 fn work_outlives_the_silence_of_all_hosts_and_its_own_timeout() {
     let options = format!("{QUICK} --timeout 9s --retries 0 --log-format json");
     let Some((hosts, mut launcher)) = busy(&["a", "b"], &["1", "2"], &options) else {
@@ -80,6 +81,7 @@ fn work_outlives_the_silence_of_all_hosts_and_its_own_timeout() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_silent_host_keeps_its_tasks_while_the_others_are_busy() {
     let Some((hosts, mut launcher)) = busy(&["a", "b"], &["1", "2", "3"], QUICK) else {
         return;
@@ -94,6 +96,7 @@ fn a_silent_host_keeps_its_tasks_while_the_others_are_busy() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_suspended_launcher_suspends_the_commands() {
     // Ctrl+Z does not wait for the end of the lease.
     for (signal, options) in [
@@ -117,6 +120,7 @@ fn a_suspended_launcher_suspends_the_commands() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_silence_of_25_seconds_touches_no_command() {
     let Some((hosts, mut launcher)) = busy(&["a"], &["1"], "--until-done") else {
         return;
@@ -134,6 +138,7 @@ fn a_silence_of_25_seconds_touches_no_command() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_suspended_host_is_named_beside_failures_and_as_the_silent_consumer() {
     let Some(hosts) = Hosts::new(&["a", "b"]) else {
         return;
@@ -161,6 +166,7 @@ fn a_suspended_host_is_named_beside_failures_and_as_the_silent_consumer() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn the_tasks_of_a_silent_host_outlast_the_launcher_until_their_commands_are_suspended() {
     for signal in [Signal::INT, Signal::KILL] {
         let Some(hosts) = Hosts::new(&["a"]) else {
@@ -187,6 +193,7 @@ fn the_tasks_of_a_silent_host_outlast_the_launcher_until_their_commands_are_susp
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_host_that_returns_too_late_never_continues_its_commands() {
     let Some((hosts, mut launcher)) = busy(&["a"], &["1"], &format!("{QUICK} --log-format json"))
     else {
@@ -211,6 +218,7 @@ fn a_host_that_returns_too_late_never_continues_its_commands() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_reset_that_only_the_launcher_sees_starts_no_second_copy_early() {
     let Some((hosts, mut launcher)) = busy(&["a"], &["1"], "--until-done --heartbeat 5s") else {
         return;
@@ -230,6 +238,7 @@ fn a_reset_that_only_the_launcher_sees_starts_no_second_copy_early() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn the_tasks_of_a_killed_launcher_are_requeued_after_their_commands_end() {
     let Some(hosts) = Hosts::new(&["a"]) else {
         return;
@@ -249,6 +258,7 @@ fn the_tasks_of_a_killed_launcher_are_requeued_after_their_commands_end() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn the_tasks_of_a_launcher_that_fails_are_requeued_after_their_commands_end() {
     let Some(hosts) = Hosts::new(&["a"]) else {
         return;
@@ -272,6 +282,7 @@ fn the_tasks_of_a_launcher_that_fails_are_requeued_after_their_commands_end() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn verbose_names_what_the_launcher_waits_for() {
     let Some((hosts, launcher)) = busy(&["a"], &["1"], "--until-done --verbose") else {
         return;
@@ -283,6 +294,7 @@ fn verbose_names_what_the_launcher_waits_for() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn no_task_is_acknowledged_before_its_output_is_printed() {
     let Some(hosts) = Hosts::new(&["a"]) else {
         return;

@@ -12,6 +12,7 @@ fn ssh(hosts: &Hosts, arguments: &str) -> Command {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_name_that_looks_like_a_mistake_may_be_an_alias() {
     let Some(hosts) = Hosts::new(&["a"]) else {
         return;
@@ -30,6 +31,7 @@ fn a_name_that_looks_like_a_mistake_may_be_an_alias() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn an_open_shared_connection_is_enough_and_needs_no_forwarding() {
     let Some(mut hosts) = Hosts::new(&[]) else {
         return;
@@ -54,6 +56,7 @@ fn an_open_shared_connection_is_enough_and_needs_no_forwarding() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_host_file_gives_each_host_one_worker_with_all_its_slots() {
     let Some(hosts) = Hosts::new(&["n08", "n09"]) else {
         return;
@@ -86,6 +89,7 @@ fn a_host_file_gives_each_host_one_worker_with_all_its_slots() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn hosts_get_a_directory_variables_and_new_task() {
     let Some(hosts) = Hosts::without_worker(&["a"]) else {
         return;
@@ -115,6 +119,7 @@ case $AMQP_URL in *connection_timeout=3600000*) ;; *) echo "new_task would not w
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_line_takes_its_functions_to_the_host_and_is_logged() {
     let Some(hosts) = Hosts::new(&["a"]) else {
         return;
@@ -137,6 +142,7 @@ fn a_line_takes_its_functions_to_the_host_and_is_logged() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_host_goes_by_the_name_that_was_given() {
     let Some(mut hosts) = Hosts::new(&[]) else {
         return;
@@ -156,6 +162,7 @@ fn a_host_goes_by_the_name_that_was_given() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn one_home_gets_one_compressed_copy_and_loses_its_unused_ones() {
     let names = ["a", "b", "c"];
     let Some(hosts) = Hosts::without_worker(&names) else {
@@ -199,6 +206,7 @@ fn one_home_gets_one_compressed_copy_and_loses_its_unused_ones() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_changed_key_and_a_login_script_are_named() {
     let Some(mut hosts) = Hosts::new(&["changed"]) else {
         return;
@@ -220,6 +228,7 @@ fn a_changed_key_and_a_login_script_are_named() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn logins_through_a_proxy_take_turns_and_get_the_users_timeout() {
     let Some(hosts) = Hosts::new(&[]) else {
         return;

@@ -5,6 +5,7 @@ use crate::env::{self, Admin, Gate, Kind, sh, worker_with};
 const QUICK_RETRIES: [&str; 2] = ["--backoff", "50ms"];
 
 #[test]
+#[ignore = "slow"]
 fn the_last_attempt_waits_for_a_busy_peer() {
     for kind in [Kind::Plain, Kind::Quorum] {
         let broker = env::shared();
@@ -39,6 +40,7 @@ fn a_bad_task_gets_no_extra_attempt_and_is_tried_on_both_workers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_worker_that_never_succeeded_makes_the_last_attempt_when_its_peer_has_left() {
     let broker = env::shared();
     let admin = Admin::new(broker, "left-behind");

@@ -68,6 +68,7 @@ fn worker_seeing(
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs namespaces"]
 fn an_idle_persistent_command_gives_back_the_memory_that_the_worker_waits_for() {
     let admin = Admin::new(env::shared(), "leak");
     let memory = env::Scratch::file("meminfo", "MemTotal: 9000 kB\nMemAvailable: 9000 kB\n");
@@ -97,6 +98,7 @@ fn a_memory_limit_above_the_total_gets_a_warning_even_when_quiet() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs namespaces"]
 fn slots_come_into_use_only_while_their_memory_is_available() {
     let admin = Admin::new(env::shared(), "ramp");
     let memory = env::Scratch::file("meminfo", "MemTotal: 9000 kB\nMemAvailable: 2500 kB\n");
@@ -115,6 +117,7 @@ fn slots_come_into_use_only_while_their_memory_is_available() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs namespaces"]
 fn the_worker_resumes_when_the_load_drops() {
     let broker = env::shared();
     let admin = Admin::new(broker, "calm");

@@ -26,6 +26,7 @@ fn expect_events(worker: &mut Running, name: &str, count: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_broken_host_leaves_the_job_to_a_busy_peer() {
     for kind in [Kind::Plain, Kind::Quorum] {
         let broker = env::shared();

@@ -45,6 +45,7 @@ fn the_reply_carries_stdout_and_the_exit_status() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn truncated_output_is_a_failure() {
     let broker = env::shared();
     let admin = Admin::new(broker, "cut");
@@ -59,6 +60,7 @@ fn truncated_output_is_a_failure() {
 
 /// A result repeats its task's body in a header, which may exceed the frame size.
 #[test]
+#[ignore = "starts a broker"]
 fn a_result_arrives_despite_a_small_frame_max() {
     let broker = Broker::private("frame_max = 8192", "");
     let admin = Admin::new(&broker, "frames");

@@ -55,6 +55,7 @@ fn a_body_larger_than_the_pipe_is_requeued_too() {
 }
 
 #[test]
+#[ignore = "needs jq"]
 fn braces_that_are_meant_do_not_stop_the_worker() {
     let reads_once = env::Scratch::path("has-read");
     let script = r#"[ -e "$0" ] || cat > "$0""#;
@@ -76,6 +77,7 @@ fn braces_that_are_meant_do_not_stop_the_worker() {
 }
 
 #[test]
+#[ignore = "needs jq"]
 fn a_script_in_which_placeholders_would_be_refused_only_causes_a_warning() {
     for script in ["true || jq {name}", "true || grep -E 'a{1}'"] {
         let ended = drain(&queue_with(&ROWS), &["--quiet", "--", "sh", "-c", script]).expect(0);

@@ -21,6 +21,7 @@ fn near(admin: &Admin, line: &str, command: &[String]) -> Running {
 }
 
 #[test]
+#[ignore = "slow"]
 fn near_and_distant_workers_see_each_other_and_the_end_of_the_job() {
     let (admin, gate) = (new_queue(), Gate::new());
     let far = LatencyProxy::to(env::shared(), Duration::from_millis(150));
@@ -45,6 +46,7 @@ fn near_and_distant_workers_see_each_other_and_the_end_of_the_job() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_worker_that_is_slow_to_connect_confirms_the_first_pause() {
     let admin = new_queue();
     // This stands for 300 ms with TLS and a slow login.
@@ -61,6 +63,7 @@ fn a_worker_that_is_slow_to_connect_confirms_the_first_pause() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sender_that_records_a_history_is_awaited_until_its_input_ends() {
     let admin = new_queue();
     let far = LatencyProxy::to(env::shared(), Duration::from_millis(100));
@@ -90,6 +93,7 @@ fn a_sender_that_records_a_history_is_awaited_until_its_input_ends() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_killed_sender_is_reported_and_not_awaited_for_ever() {
     let admin = new_queue();
     let mut sender = env::piped(env::shared(), &admin.queue, &["--history", "--file", "-"]);
@@ -104,6 +108,7 @@ fn a_killed_sender_is_reported_and_not_awaited_for_ever() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn good_tasks_run_behind_a_series_of_bad_ones_which_are_then_explained() {
     let admin = new_queue();
     admin.publish(&["bad"; 40]);
@@ -144,6 +149,7 @@ fn a_task_that_kills_its_workers_takes_no_neighbour_with_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_persistent_command_that_never_loads_stops_the_worker_and_costs_no_attempt() {
     let admin = new_queue();
     admin.publish(&["a"]);

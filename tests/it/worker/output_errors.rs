@@ -123,6 +123,7 @@ fn a_task_is_not_blamed_for_writing_to_a_closed_terminal() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "slow"]
 fn a_command_waits_until_there_is_room_for_its_output() {
     use rustix::process::{Pid, Resource, getrlimit, prlimit};
 

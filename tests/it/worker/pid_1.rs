@@ -60,6 +60,7 @@ fn on<'a>(admin: &'a Admin, broker: &'a Broker) -> [&'a str; 6] {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn pid_1_reaps_orphans_and_hides_its_environment() {
     let broker = env::shared();
     let admin = Admin::new(broker, "orphans");
@@ -90,6 +91,7 @@ fn pid_1_reaps_orphans_and_hides_its_environment() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn pid_1_forwards_signals_and_the_exit_code() {
     let broker = env::shared();
     let admin = Admin::new(broker, "first");
@@ -110,6 +112,7 @@ fn pid_1_forwards_signals_and_the_exit_code() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn neither_process_shows_the_password() {
     let url = "amqp://me:open-sesame@127.0.0.1:1";
     let Some(mut worker) = spawn_as_pid_1(&["--url", url, "--", "true"]) else {
@@ -127,6 +130,7 @@ fn neither_process_shows_the_password() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn pid_1_forwards_usr1_which_adds_a_slot() {
     let broker = env::shared();
     let admin = Admin::new(broker, "first-usr1");

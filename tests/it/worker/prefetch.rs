@@ -97,6 +97,7 @@ fn a_lone_worker_prefetches_short_tasks_and_keeps_their_order() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_worker_gets_tasks_prefetched_behind_a_long_task() {
     let broker = env::shared();
     let (admin, mut busy, gate, _) = blocked(broker);

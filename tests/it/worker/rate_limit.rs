@@ -52,6 +52,7 @@ fn short_lived_workers_and_persistent_commands_keep_the_rate() {
 /// The turns that were taken during loading would come out as a burst.
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs Node.js"]
 fn a_persistent_command_takes_no_turn_while_it_loads() {
     env::require_program("node");
     let in_thread = "import os, sys, threading, time
@@ -102,6 +103,7 @@ fn a_command_that_is_still_loading_does_not_delay_the_exit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_task_that_waits_for_its_turn_beside_a_long_one_is_not_requeued() {
     let admin = Admin::new(env::shared(), "rate-long");
     let gate = env::Gate::new();
@@ -136,6 +138,7 @@ fn a_signal_ends_the_wait_and_a_killed_holder_frees_the_turn() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn waiting_does_not_count_towards_the_timeout_and_a_deleted_lock_is_replaced() {
     let admin = Admin::new(env::shared(), "rate-timeout");
     let options = ["--rate", "1/3s", "--timeout", "2s"];

@@ -3,6 +3,7 @@
 use crate::env::{self, Admin, Proxy, Scratch};
 
 #[test]
+#[ignore = "slow"]
 fn a_large_dead_letter_on_a_slow_link_is_sent_once_and_blocks_nothing() {
     let broker = env::shared();
     let admin = Admin::new(broker, "slow-link");

@@ -28,6 +28,7 @@ fn a_worker_without_a_command_warns_before_emptying_a_long_queue() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn interrupting_the_countdown_keeps_all_tasks() {
     let admin = queue_with(101);
     let mut terminal = Terminal::run(&env::on("worker", &env::shared().url, &admin.queue), 80, 24);
@@ -92,6 +93,7 @@ fn a_draining_worker_starts_no_prefetched_task_after_a_long_one() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn a_worker_stopped_during_an_alarm_says_which_done_tasks_run_again() {
     let broker = Broker::private("", "");
     let admin = Admin::new(&broker, "alarm-done");

@@ -50,6 +50,7 @@ fn idle_workers_take_over_from_one_that_dies_and_then_all_exit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_retry_of_a_worker_that_has_left_is_waited_for() {
     let (admin, gate) = (new_queue(), Gate::new());
     let busy = busy_worker(&admin, &gate, "false");
@@ -80,6 +81,7 @@ fn any_earlier_end_gives_75() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn with_fail_the_dead_letters_of_any_worker_give_1() {
     let admin = new_queue();
     admin.publish(&["x"]);
@@ -95,6 +97,7 @@ fn with_fail_the_dead_letters_of_any_worker_give_1() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_paused_job_is_not_finished() {
     let admin = new_queue();
     admin.publish(&["x"]);
@@ -107,6 +110,7 @@ fn a_paused_job_is_not_finished() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cancellation_that_nobody_announces_is_noticed_while_a_peer_watches() {
     let (broker, admin, gate) = (env::shared(), new_queue(), Gate::new());
     env::new_task(broker, &admin.queue, &["--id", "unwanted", "x"]).expect(0);

@@ -120,6 +120,7 @@ fn with_many_dead_letters(queue_type: &str, count: u32) -> Admin {
 
 /// The letters span several batches, and a quorum queue requeues in the order of the requests.
 #[test]
+#[ignore = "slow"]
 fn a_listing_requeues_many_letters_in_order() {
     for queue_type in ["classic", "quorum"] {
         let admin = with_many_dead_letters(queue_type, 3_500);
@@ -146,6 +147,7 @@ fn a_listing_requeues_many_letters_in_order() {
 
 /// One acknowledgement may cover many letters, but must not cover those that stay.
 #[test]
+#[ignore = "slow"]
 fn a_selective_replay_keeps_the_other_letters_in_order() {
     for queue_type in ["classic", "quorum"] {
         let admin = with_many_dead_letters(queue_type, 1_500);
@@ -168,6 +170,7 @@ fn a_selective_replay_keeps_the_other_letters_in_order() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_interrupted_replay_neither_loses_nor_repeats_a_task() {
     let admin = with_many_dead_letters("classic", 20_000);
     let mut replay = env::on("worker", &env::shared().url, &admin.queue);

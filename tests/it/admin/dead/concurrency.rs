@@ -49,6 +49,7 @@ fn wait_for_consumer(queue: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_command_presents_a_part_of_the_letters_as_all() {
     for queue_type in ["classic", "quorum"] {
         let admin = with_letters(queue_type);
@@ -72,6 +73,7 @@ fn no_command_presents_a_part_of_the_letters_as_all() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replay_or_drop_keeps_letters_that_failed_after_it_began() {
     for (queue_type, line) in [("classic", "dead drop --yes"), ("quorum", "dead replay")] {
         let admin = with_letters(queue_type);
@@ -88,6 +90,7 @@ fn a_replay_or_drop_keeps_letters_that_failed_after_it_began() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn concurrent_replays_and_listings_lose_no_task_that_fails_again() {
     for queue_type in ["classic", "quorum"] {
         let admin = with_letters(queue_type);
@@ -106,6 +109,7 @@ fn concurrent_replays_and_listings_lose_no_task_that_fails_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wait_reports_no_success_while_letters_may_be_hidden() {
     let admin = new_queue("hidden");
     let dead = dead_queue(&admin);

@@ -7,6 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 #[test]
+#[ignore = "starts a broker"]
 fn reports_counts_from_a_real_broker() {
     let broker = Tls::shared().0.plain();
     let ca = broker.certificates().join("ca.pem").display().to_string();

@@ -43,6 +43,7 @@ fn expect_failure(queue: &str, server: &Http) -> Ended {
 }
 
 #[test]
+#[ignore = "slow"]
 fn invalid_response_warns_and_keeps_the_status() {
     let admin = admin("bad-answers");
     let reason = "{\"error\":\"x\",\"reason\":\"no\\u001b[2J such luck\"}";
@@ -79,6 +80,7 @@ fn invalid_response_warns_and_keeps_the_status() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn endless_responses_are_abandoned() {
     let admin = admin("endless");
     let drip = |_, mut socket: TcpStream| {
@@ -152,6 +154,7 @@ fn neither_proxies_nor_redirects_get_the_password() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn watch_warns_once_and_recovers() {
     let admin = admin("watch-api");
     let server = Http::serve(|number, mut socket| {
@@ -182,6 +185,7 @@ fn watch_warns_once_and_recovers() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "real time"]
 fn pending_request_hides_the_password_and_is_interruptible() {
     let admin = admin("ps-api");
     let server = Http::serve(silence);

@@ -5,6 +5,7 @@ use crate::env;
 use amiquip::{AmqpProperties, AmqpValue, Publish};
 
 #[test]
+#[ignore = "slow"]
 fn requests_and_records_from_the_default_exchange_are_ignored() {
     let broker = env::shared();
     let (job, admin) = Job::new(broker);

@@ -87,6 +87,7 @@ fn a_worker_waits_for_a_free_channel_to_read_the_cancellations() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn a_worker_with_a_single_channel_warns_and_works() {
     // The broker counts channels with a delay, so it may allow a second channel, and the worker then has no reason to
     // warn. A worker that never warns fails the test, because the number of repeats is limited.
@@ -104,6 +105,7 @@ fn a_worker_with_a_single_channel_warns_and_works() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_worker_with_a_single_channel_exits_from_an_empty_quorum_queue() {
     let (tenant, job) = Tenant::new();
     let arguments = ["--queue-type", "quorum", "--exit-when-empty", "--", "true"];
@@ -128,6 +130,7 @@ fn cancellations_are_read_with_a_single_connection() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_workers_give_up_their_control_queues_for_retries_and_dead_letters() {
     let (tenant, job) = Tenant::new();
     let mut failing = job.consumer(&["--retries", "1", "--backoff", "10ms", "--", "false"]);

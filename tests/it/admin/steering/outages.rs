@@ -4,6 +4,7 @@ use super::Job;
 use crate::env::Broker;
 
 #[test]
+#[ignore = "starts a broker"]
 fn a_pause_and_a_cancellation_survive_a_broker_kill() {
     let broker = Broker::private("", "");
     let (job, _admin) = Job::new(&broker);
@@ -23,6 +24,7 @@ fn a_pause_and_a_cancellation_survive_a_broker_kill() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn an_alarm_is_named_and_workers_keep_acknowledging() {
     let broker = Broker::private("", "");
     let (job, admin) = Job::new(&broker);

@@ -40,6 +40,7 @@ fn running_tasks_finish_and_no_other_starts_until_the_resume() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_worker_that_starts_during_a_pause_takes_nothing() {
     let (job, admin) = Job::new(env::shared());
     job.send(&["--each", "1", "2", "3"]);
@@ -160,6 +161,7 @@ fn a_worker_with_a_command_says_when_it_has_created_its_queue() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_waiting_sender_names_the_pause() {
     let (job, _admin) = Job::new(env::shared());
     job.run(&["pause"]).expect(0);

@@ -30,6 +30,7 @@ fn slots_are_added_and_neither_shrinking_nor_stopping_kills_a_task() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_the_selected_worker_stops_and_a_frozen_one_is_reported() {
     let (job, _admin) = Job::new(env::shared());
     let mut selected = job.start(&[]);
@@ -76,6 +77,7 @@ fn workers_that_exit_while_others_join_lose_no_connection() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn workers_that_obey_do_not_hide_a_consumer_that_does_not() {
     let (job, admin) = Job::new(env::shared());
     let _obedient = job.consumer(&[]);
@@ -93,6 +95,7 @@ fn workers_that_obey_do_not_hide_a_consumer_that_does_not() {
 
 /// The distant worker cancels its consumer several round trips before its reply arrives.
 #[test]
+#[ignore = "slow"]
 fn a_late_reply_does_not_hide_a_consumer_that_does_not_obey() {
     let (job, _admin) = Job::new(env::shared());
     let proxy = env::LatencyProxy::to(env::shared(), std::time::Duration::from_millis(40));

@@ -12,6 +12,7 @@ use amiquip::{AmqpProperties, AmqpValue, Connection, FieldTable, Publish};
 use std::io;
 
 #[test]
+#[ignore = "slow"]
 fn every_step_after_the_handshake() {
     fn unknown_channel(peer: &mut Peer) -> io::Result<()> {
         peer.reply(999, [50, 11], &[b"\x01q", &[0; 8][..]].concat())?;
@@ -73,6 +74,7 @@ fn unknown_tags_confirm_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn peer_text_is_escaped() {
     fn mechanisms(peer: &mut Peer) -> io::Result<()> {
         peer.send(&start(ESCAPES.as_bytes()))?;
@@ -161,6 +163,7 @@ fn rejects_invalid_deliveries() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn survives_floods_while_awaiting_a_confirm() {
     fn heartbeats(peer: &mut Peer) -> io::Result<()> {
         peer.send_for_ever(&frame(HEARTBEAT, 0, b""))

@@ -22,6 +22,7 @@ fn endless_starts(peer: &mut Peer) -> io::Result<()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_step_of_the_handshake() {
     let behaviours: &[(&str, Behaviour)] = behaviours![
         garbage,

@@ -42,6 +42,7 @@ fn expired_messages_reach_the_work_queue_with_death_headers() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn expired_messages_wait_for_a_missing_or_full_work_queue() {
     let broker = Broker::with_fast_dead_lettering();
     let mut comparison = Comparison::with(&broker, &broker.url, |settings| {

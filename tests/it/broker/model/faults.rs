@@ -34,6 +34,7 @@ fn fetch(client: ChannelId, queue: &str) -> Vec<(ChannelId, Request)> {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn confirmed_messages_survive_a_restart_and_a_kill() {
     let broker = Broker::private("", "");
     let queues = [
@@ -66,6 +67,7 @@ fn confirmed_messages_survive_a_restart_and_a_kill() {
 
 /// The broker persists a new quorum queue after a delay, which our publisher waits out.
 #[test]
+#[ignore = "real time, starts a broker"]
 fn a_newly_declared_quorum_queue_may_lose_confirmed_messages() {
     let broker = Broker::private("", "");
     with_set_up("a kill before the queue has reached the disk", || {
@@ -89,6 +91,7 @@ fn a_newly_declared_quorum_queue_may_lose_confirmed_messages() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn a_memory_alarm_blocks_only_publishers() {
     let broker = Broker::private("", "");
     let queue = unique("model");

@@ -116,16 +116,19 @@ fn scripts(arguments: &Arguments) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn classic_queues() {
     scripts(&Arguments::default());
 }
 
 #[test]
+#[ignore = "slow"]
 fn quorum_queues() {
     scripts(&quorum());
 }
 
 #[test]
+#[ignore = "slow"]
 fn quorum_queues_with_a_delivery_limit() {
     scripts(&quorum().with_number("x-delivery-limit", 2));
 }

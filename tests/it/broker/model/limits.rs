@@ -77,6 +77,7 @@ fn strict() -> Broker {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn message_size_limit_and_consumer_timeout() {
     let broker = strict();
     let mut comparison = Comparison::with(&broker, &broker.url, |settings| {

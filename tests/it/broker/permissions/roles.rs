@@ -84,6 +84,7 @@ fn patterns(role: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_job_with_every_feature_meets_no_refusal() {
     let admin = Admin::new(shared(), "roles");
     let [sender, worker, operator] =
@@ -131,6 +132,7 @@ fn a_job_with_every_feature_meets_no_refusal() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn senders_and_workers_cannot_do_what_the_page_denies_them() {
     let admin = Admin::new(shared(), "roles");
     let [sender, worker, operator] =

@@ -43,6 +43,7 @@ fn sending_with_a_delay() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn requesting_and_publishing_results() {
     let broker = env::shared();
     let admin = Admin::new(broker, "rights");

@@ -15,6 +15,7 @@ fn run(queue: &str, words: &[&str]) -> Ended {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_paused_worker_that_may_not_reply_is_still_counted() {
     let broker = env::shared();
     let admin = Admin::new(broker, "rights");
@@ -56,6 +57,7 @@ fn a_paused_worker_that_may_not_reply_is_still_counted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sender_that_may_not_create_the_index_warns_or_appends_to_it() {
     let broker = env::shared();
     let admin = Admin::new(broker, "rights");
@@ -80,6 +82,7 @@ fn a_sender_that_may_not_create_the_index_warns_or_appends_to_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_collector_with_the_documented_permissions_deletes_the_index() {
     let broker = env::shared();
     let admin = Admin::new(broker, "rights");

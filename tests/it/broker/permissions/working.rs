@@ -33,6 +33,7 @@ fn working() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn retrying_listing_and_replaying() {
     let broker = env::shared();
     let admin = Admin::new(broker, "rights");
@@ -97,6 +98,7 @@ fn retrying_listing_and_replaying() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cancelling_and_emptying() {
     let broker = env::shared();
     let admin = Admin::new(broker, "rights");
@@ -156,6 +158,7 @@ fn a_user_who_may_not_publish_can_still_work() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_changed_password_is_read_again() {
     let broker = env::shared();
     let user = env::unique("rotated");

@@ -15,6 +15,7 @@ fn server(serve: impl Fn(TcpStream) + Send + 'static) -> String {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn untrusted_or_outdated_broker_fails_without_retries() {
     let tls = Tls::shared();
     let ca = tls.path("ca.pem");
@@ -73,6 +74,7 @@ fn untrusted_or_outdated_broker_fails_without_retries() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn broker_requires_a_client_certificate() {
     let tls = Tls::shared();
     let ca = tls.path("ca.pem");
@@ -127,6 +129,7 @@ fn broker_requires_a_client_certificate() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn log_in_by_certificate() {
     let tls = Tls::shared();
     let ca = tls.path("ca.pem");
@@ -158,6 +161,7 @@ fn log_in_by_certificate() {
 }
 
 #[test]
+#[ignore = "needs OpenSSL"]
 fn rejects_invalid_pem_files() {
     let files = Certificates::new();
     let [ca, client, key] = ["ca.pem", "client.pem", "client.key"].map(|name| files.path(name));
@@ -232,6 +236,7 @@ fn rejects_invalid_pem_files() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn detects_a_scheme_that_does_not_match_the_port() {
     let tls = Tls::shared();
     let ca = tls.path("ca.pem");
@@ -255,6 +260,7 @@ fn detects_a_scheme_that_does_not_match_the_port() {
 }
 
 #[test]
+#[ignore = "needs OpenSSL"]
 fn fails_on_a_non_tls_or_stalled_server() {
     let files = Certificates::new();
     let ca = files.path("ca.pem");

@@ -4,6 +4,7 @@ use super::{LOCAL, REQUIRE_CLIENT_CERT, send, url};
 use crate::env::{self, Admin, Certificates, Proxy, Scratch, Tls, command, spawn};
 
 #[test]
+#[ignore = "starts a broker"]
 fn works_with_each_tls_version_and_host_form() {
     let tls = Tls::shared();
     let ca = tls.path("ca.pem");
@@ -40,6 +41,7 @@ fn works_with_each_tls_version_and_host_form() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn reads_concatenated_ca_files() {
     let tls = Tls::shared();
     let queue = env::unique("joined");
@@ -62,6 +64,7 @@ fn reads_concatenated_ca_files() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn large_tasks_arrive_intact() {
     let tls = Tls::shared();
     let ca = tls.path("ca.pem");
@@ -99,6 +102,7 @@ fn large_tasks_arrive_intact() {
 }
 
 #[test]
+#[ignore = "real time, starts a broker"]
 fn heartbeats_keep_an_idle_connection_open() {
     let tls = Tls::shared();
     let ca = tls.path("ca.pem");
@@ -114,6 +118,7 @@ fn heartbeats_keep_an_idle_connection_open() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn worker_reloads_certificates_on_reconnect() {
     let tls = Tls::shared();
     let files = Certificates::new();

@@ -23,6 +23,7 @@ fn unreachable_broker() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn refused_access() {
     let broker = env::shared();
     let user = User::new(broker);

@@ -121,6 +121,7 @@ fn a_file_without_a_header_or_quoting_is_sent_with_options() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_large_cell_and_a_long_array_need_little_memory() {
     const MAX_KIB: u64 = 50 * 1024;
     let broker = env::shared();

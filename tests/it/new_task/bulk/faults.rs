@@ -10,6 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 #[test]
+#[ignore = "starts a broker"]
 fn an_oversized_task_does_not_block_the_others() {
     let broker = Broker::private("max_message_size = 100000\n", "");
     let admin = Admin::new(&broker, "too-large");
@@ -55,6 +56,7 @@ fn events_that_cannot_be_written_are_an_error() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn a_bulk_send_survives_disconnects_crashes_and_alarms() {
     let broker = Broker::private("", "");
     let queue = env::unique("survives");
@@ -119,6 +121,7 @@ fn a_bulk_send_survives_disconnects_crashes_and_alarms() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn an_idle_sender_outlasts_a_broker_outage() {
     let broker = env::shared();
     let admin = Admin::new(broker, "idle");

@@ -27,6 +27,7 @@ fn every_line_of_a_group_is_terminated() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_group_ends_before_it_is_too_large() {
     let admin = Admin::new(env::shared(), "large-groups");
     let line = |mib: usize| "x".repeat((mib << 20) - 1) + "\n";

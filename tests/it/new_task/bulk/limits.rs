@@ -38,6 +38,7 @@ fn with_huge_line(first: &str, last: &str) -> Scratch {
 }
 
 #[test]
+#[ignore = "slow"]
 fn huge_lines_are_refused_within_a_gigabyte() {
     const MEMORY: &str = "-v 1000000";
     let admin = Admin::with_queue(env::shared(), "huge", Kind::Plain);
@@ -58,6 +59,7 @@ fn huge_lines_are_refused_within_a_gigabyte() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn endless_input_is_refused() {
     let broker = env::shared();
     let admin = Admin::new(broker, "endless");
@@ -76,6 +78,7 @@ fn endless_input_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_full_disk_stops_skip_sent_and_skips_nothing() {
     let broker = env::shared();
     let admin = Admin::new(broker, "skip-full");
@@ -95,6 +98,7 @@ fn a_full_disk_stops_skip_sent_and_skips_nothing() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn queue_and_channel_limits_are_named() {
     let broker = env::shared();
     let name = env::unique("sender-limits");
@@ -129,6 +133,7 @@ fn queue_and_channel_limits_are_named() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn an_alarm_does_not_block_declaring_the_queue() {
     let broker = Broker::private("", "");
     let missing = Admin::new(&broker, "alarm-new");

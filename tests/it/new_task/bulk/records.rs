@@ -20,6 +20,7 @@ fn unusable_files() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn memory_stays_flat_however_long_the_input() {
     let broker = env::shared();
     let admin = Admin::new(broker, "flat");

@@ -38,6 +38,7 @@ fn now() -> f64 {
 }
 
 #[test]
+#[ignore = "real time"]
 fn each_row_records_the_outcome_of_its_task() {
     let broker = env::shared();
     let admin = Admin::new(broker, "joblog");

@@ -26,6 +26,7 @@ fn streams(owner: &Owner) -> String {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn damaged_data_is_moved_aside_by_the_printed_lines_and_jobs_continue() {
     let owner = Owner::new();
     fs::write(owner.path("task"), "test $1 = a -o -e fixed; echo $1").unwrap();
@@ -56,6 +57,7 @@ fn damaged_data_is_moved_aside_by_the_printed_lines_and_jobs_continue() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn a_history_that_does_not_start_is_repaired_or_can_be_deleted() {
     let owner = Owner::new();
     for name in ["corrupt", "stray"] {
@@ -92,6 +94,7 @@ fn a_history_that_does_not_start_is_repaired_or_can_be_deleted() {
 }
 
 #[test]
+#[ignore = "starts a broker"]
 fn a_broker_that_runs_without_its_queues_is_reported_at_once_with_the_remedy() {
     let owner = Owner::new();
     owner.worker("run --retries 0 false ::: a").expect(1);

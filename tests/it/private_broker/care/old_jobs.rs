@@ -15,6 +15,7 @@ fn limit_of_broker(owner: &Owner) -> String {
 
 /// One test covers it all, because each start costs four seconds of CPU time.
 #[test]
+#[ignore = "starts a broker"]
 fn a_new_job_is_refused_before_the_broker_runs_out_of_files() {
     let mut owner = Owner::new();
     owner.limit = "ulimit -Sn 100; ulimit -Hn 160";

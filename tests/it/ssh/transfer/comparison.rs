@@ -54,6 +54,7 @@ proptest! {
     })]
 
     #[test]
+    #[ignore = "slow"]
     fn a_job_has_the_results_of_a_local_run_or_says_why_not(
         sources in subsequence(&SOURCES[..], 0..3),
         options in subsequence(&OPTIONS[..], 0..4),

@@ -26,6 +26,7 @@ fn out_is_in_an_empty_directory_and_the_older_output_is_still_readable() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_command_may_append_to_its_older_output_or_name_it_as_a_companion() {
     let script = "echo old | tee a.log > a.all; touch -d -1hour a.log a.all; echo new > a.txt
         run --quiet --output {.}.log 'cat {} >> {.}.log' ::: a.txt
@@ -42,6 +43,7 @@ fn extra_files_come_back_from_both_places_in_the_order_of_their_times() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_success_that_has_missed_a_file_fails_at_once_with_the_way_out() {
     let user = User::new();
     shell(&user, "seq 3 > a.txt; echo 2 | tee patterns > a.extra").expect(0);
@@ -87,6 +89,7 @@ fn a_companion_travels_if_it_exists_and_counts_as_an_input_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_note_names_the_companions_that_stay_behind() {
     let user = User::new();
     let notes = |files: &str, arguments: &str| {
@@ -117,6 +120,7 @@ fn one_note_names_the_companions_that_stay_behind() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_marker_does_not_come_back_alone_and_a_changed_input_is_no_extra_file() {
     let user = User::new();
     let call = |arguments: &str| {
@@ -188,6 +192,7 @@ fn the_scratch_path_leaves_room_for_a_socket() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_workdir_of_parallel_is_accepted_or_explained() {
     assert_eq!(
         stdout("touch a; run --quiet --workdir ... --trc {}.b cp {} {}.b ::: a; ls"),
@@ -202,6 +207,7 @@ fn the_workdir_of_parallel_is_accepted_or_explained() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_a_job_with_a_newer_option_is_stored_so_that_older_releases_refuse_it() {
     let script = r#"barriers() { cat "$XDG_STATE_HOME"/work-queue/*/*/*/*.json | grep -c 'stdin=this-job-needs' || true; }
         worker run --quiet --output {}.out touch {out} ::: a; barriers
@@ -218,6 +224,7 @@ fn an_older_output_that_is_sent_by_name_stays_readable_under_its_own_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_slot_keeps_the_order_and_sees_the_outputs_of_earlier_inputs() {
     let script = "touch $(seq 30); run --quiet -j 1 -p 5 echo ::: $(seq 30) | cmp - <(seq 30)
         echo 0 > s0; run --quiet -j 1 -p 5 --colsep , --output {2} '{ cat {1}; echo x; } > {out}' ::: s0,s1 s1,s2 s2,s3
@@ -226,6 +233,7 @@ fn one_slot_keeps_the_order_and_sees_the_outputs_of_earlier_inputs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_companion_is_pointed_out_late_in_the_list_and_a_weak_sign_after_a_success() {
     let script = "touch $(seq -f %g.db 120) z.db z.db-wal ref.fa; run true ::: *.db
         run 'echo Failed to open the file ref.fa >&2; : {}' ::: 1.db";
@@ -236,6 +244,7 @@ fn a_companion_is_pointed_out_late_in_the_list_and_a_weak_sign_after_a_success()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_that_cannot_start_ends_the_job() {
     let script = "printf '#!/no/interpreter\\n' > program; chmod +x program; touch a b; run -j 1 ./program ::: a b";
     shell(&User::new(), script).expect(78);

@@ -54,6 +54,7 @@ fn kill_host(fleet: &Fleet) {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_host_may_crash_during_a_transfer() {
     survive(|fleet, run| {
         kill_host(fleet);
@@ -63,6 +64,7 @@ fn a_host_may_crash_during_a_transfer() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn the_link_may_break_during_a_transfer() {
     survive(|fleet, run| {
         fleet.link("a").cut();
@@ -71,6 +73,7 @@ fn the_link_may_break_during_a_transfer() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn the_run_may_be_killed_during_a_transfer() {
     survive(|fleet, mut run| {
         run.kill();
@@ -79,6 +82,7 @@ fn the_run_may_be_killed_during_a_transfer() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn the_next_call_removes_what_a_power_cut_has_left() {
     survive(|fleet, mut run| {
         kill_host(fleet);

@@ -22,6 +22,7 @@ fn with_small_disk(script: &str) -> Option<Ended> {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn outputs_wait_on_their_host_until_there_is_room() {
     let script = "job $(seq -f 100000-%g 9) &
         until grep -qs 'waiting up to a minute' errors; do sleep 0.05; done
@@ -33,6 +34,7 @@ fn outputs_wait_on_their_host_until_there_is_room() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_disk_that_stays_full_ends_the_run_before_the_other_inputs_have_run() {
     // On a busy machine, a host may hold over a hundred of these short inputs to hide its round trips.
     let script = r#"job $(seq -f 100000-%g 400); echo "$? $(( $(wc -l < $BOARD/ran) < 250 ))""#;
@@ -44,6 +46,7 @@ fn a_disk_that_stays_full_ends_the_run_before_the_other_inputs_have_run() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn one_output_that_is_too_large_fails_only_its_input_and_runs_once() {
     if let Some(ended) = with_small_disk("job 10 900000 20; wc -l < $BOARD/ran") {
         let ended = ended

@@ -7,6 +7,7 @@ use std::fs;
 const LARGE: u64 = 8_000_001;
 
 #[test]
+#[ignore = "needs sshd"]
 fn an_input_gets_the_files_that_it_names_and_no_others() {
     let Some(fleet) = Fleet::new(&["a"]) else {
         return;
@@ -61,6 +62,7 @@ bin/describe f 755 1000
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn base_files_travel_once_per_host_and_each_input_gets_them_unchanged() {
     let Some(fleet) = Fleet::new(&["a", "b"]) else {
         return;
@@ -91,6 +93,7 @@ fn base_files_travel_once_per_host_and_each_input_gets_them_unchanged() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_host_that_is_short_of_room_shares_a_base_file_and_fails_an_input_that_changes_it() {
     let Some(mut fleet) = Fleet::new(&[]) else {
         return;
@@ -122,6 +125,7 @@ fn a_host_that_is_short_of_room_shares_a_base_file_and_fails_an_input_that_chang
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn workdir_holds_the_scratch_directories_and_this_machine_works_on_copies_too() {
     let Some(fleet) = Fleet::new(&["a"]) else {
         return;
@@ -151,6 +155,7 @@ fn workdir_holds_the_scratch_directories_and_this_machine_works_on_copies_too() 
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn added_workers_inherit_the_option() {
     let Some(fleet) = Fleet::new(&["a", "b"]) else {
         return;

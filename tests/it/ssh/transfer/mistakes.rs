@@ -6,6 +6,7 @@ use amiquip::AmqpProperties;
 use serde_json::Value;
 
 #[test]
+#[ignore = "needs sshd"]
 fn work_that_would_vanish_and_files_that_cannot_travel_fail_at_once() {
     let Some(fleet) = Fleet::new(&["a"]) else {
         return;
@@ -52,6 +53,7 @@ fn work_that_would_vanish_and_files_that_cannot_travel_fail_at_once() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_host_that_lacks_the_directory_or_the_program_suggests_the_option() {
     let Some(fleet) = Fleet::new(&["a"]) else {
         return;
@@ -69,6 +71,7 @@ fn a_host_that_lacks_the_directory_or_the_program_suggests_the_option() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_task_from_outside_the_list_gets_no_file() {
     let Some(fleet) = Fleet::new(&["a"]) else {
         return;

@@ -3,6 +3,7 @@
 use super::fleet::{Fleet, traffic};
 
 #[test]
+#[ignore = "needs sshd"]
 fn outputs_come_back_and_a_second_call_moves_only_what_has_changed() {
     let Some(fleet) = Fleet::new(&["a"]) else {
         return;
@@ -48,6 +49,7 @@ fn outputs_come_back_and_a_second_call_moves_only_what_has_changed() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn extra_files_come_back_on_request_if_they_have_the_stem_of_the_output() {
     let Some(fleet) = Fleet::new(&["a"]) else {
         return;
@@ -78,6 +80,7 @@ fn extra_files_come_back_on_request_if_they_have_the_stem_of_the_output() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn the_spellings_of_parallel_make_the_output_each_time() {
     let Some(fleet) = Fleet::new(&["a"]) else {
         return;
@@ -95,6 +98,7 @@ fn the_spellings_of_parallel_make_the_output_each_time() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn an_output_that_is_incomplete_or_dangerous_stays_away() {
     let Some(fleet) = Fleet::new(&["a"]) else {
         return;
@@ -134,6 +138,7 @@ fn an_output_that_is_incomplete_or_dangerous_stays_away() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn an_empty_output_does_not_stand_for_work_that_stays_on_the_host() {
     let Some(fleet) = Fleet::new(&["a"]) else {
         return;
@@ -163,6 +168,7 @@ fn an_empty_output_does_not_stand_for_work_that_stays_on_the_host() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn an_output_never_replaces_its_own_input() {
     let Some(fleet) = Fleet::new(&["a"]) else {
         return;

@@ -38,6 +38,7 @@ fn ran(fleet: &Fleet) -> String {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn only_a_running_command_holds_a_slot() {
     let Some(fleet) = fleet_of(&["a"]) else {
         return;
@@ -65,6 +66,7 @@ fn only_a_running_command_holds_a_slot() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn an_input_that_has_arrived_does_not_start_after_a_stop_and_loses_no_attempt() {
     let Some(fleet) = fleet_of(&["a"]) else {
         return;
@@ -84,6 +86,7 @@ fn an_input_that_has_arrived_does_not_start_after_a_stop_and_loses_no_attempt() 
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_limit_on_successes_or_tasks_starts_no_further_command() {
     for option in ["--halt soon,success=1", "--max-tasks 1"] {
         let Some(fleet) = fleet_of(&["a"]) else {
@@ -100,6 +103,7 @@ fn a_limit_on_successes_or_tasks_starts_no_further_command() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_host_that_is_lost_while_inputs_wait_there_leaves_nothing() {
     let Some(fleet) = fleet_of(&["a"]) else {
         return;
@@ -120,6 +124,7 @@ fn a_host_that_is_lost_while_inputs_wait_there_leaves_nothing() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn an_idle_host_takes_the_inputs_that_would_take_minutes_to_reach_a_slow_host() {
     let Some(fleet) = fleet_of(&["fast", "slow"]) else {
         return;

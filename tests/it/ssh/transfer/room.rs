@@ -16,6 +16,7 @@ fn fleet_of(disks: &[(&str, &str)]) -> Option<Fleet> {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn an_input_goes_to_a_host_where_it_and_its_output_fit_at_no_cost_in_attempts() {
     // One disk is too small for an input, and the other for an input and its output.
     let Some(fleet) = fleet_of(&[("tiny", "200k"), ("small", "600k"), ("roomy", "100m")]) else {
@@ -32,6 +33,7 @@ fn an_input_goes_to_a_host_where_it_and_its_output_fit_at_no_cost_in_attempts() 
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn an_output_that_does_not_fit_waits_for_a_host_that_is_still_connecting() {
     let Some(fleet) = fleet_of(&[("small", "600k"), ("roomy", "100m")]) else {
         return;
@@ -49,6 +51,7 @@ fn an_output_that_does_not_fit_waits_for_a_host_that_is_still_connecting() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn inputs_take_turns_on_a_small_disk_and_one_that_fits_nowhere_fails_alone() {
     let Some(fleet) = fleet_of(&[("a", "1m")]) else {
         return;
@@ -63,6 +66,7 @@ fn inputs_take_turns_on_a_small_disk_and_one_that_fits_nowhere_fails_alone() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_command_that_says_no_space_does_not_drive_out_a_host_with_room() {
     let Some(fleet) = fleet_of(&[("a", "100m")]) else {
         return;
@@ -79,6 +83,7 @@ fn a_command_that_says_no_space_does_not_drive_out_a_host_with_room() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_host_whose_disk_was_full_comes_back() {
     let Some(fleet) = fleet_of(&[("a", "2m")]) else {
         return;
@@ -99,6 +104,7 @@ fn a_host_whose_disk_was_full_comes_back() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn the_files_of_waiting_inputs_neither_cut_nor_fail_an_output_that_fits_alone() {
     let Some(fleet) = fleet_of(&[("a", "2m")]) else {
         return;

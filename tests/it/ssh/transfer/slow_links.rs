@@ -46,6 +46,7 @@ fn wait_for_end_of_upload(fleet: &Fleet) {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_large_file_costs_no_lease() {
     let Some(fleet) = slow_fleet() else {
         return;
@@ -88,6 +89,7 @@ fn a_large_file_costs_no_lease() {
 }
 
 #[test]
+#[ignore = "real time, needs sshd"]
 fn the_timeout_counts_only_the_command() {
     let Some(fleet) = slow_fleet() else {
         return;
@@ -108,6 +110,7 @@ fn the_timeout_counts_only_the_command() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn a_cancellation_ends_a_transfer() {
     let Some(fleet) = fleet_with_endless_files() else {
         return;
@@ -125,6 +128,7 @@ fn a_cancellation_ends_a_transfer() {
 }
 
 #[test]
+#[ignore = "needs sshd"]
 fn the_first_interrupt_ends_an_upload_and_the_second_a_return() {
     let Some(fleet) = fleet_with_endless_files() else {
         return;

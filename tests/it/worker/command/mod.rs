@@ -132,6 +132,7 @@ fn the_environment_describes_the_task_and_hides_the_broker() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn commands_may_read_all_half_or_nothing_of_large_bodies() {
     let broker = env::shared();
     let admin = Admin::new(broker, "large");
@@ -176,6 +177,7 @@ fn an_unrunnable_command_is_reported_before_consuming() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_body_that_cannot_be_an_argument_is_a_dead_letter_with_that_reason() {
     let broker = env::shared();
     let admin = Admin::new(broker, "argument");

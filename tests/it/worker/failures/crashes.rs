@@ -46,6 +46,7 @@ fn a_task_that_kills_its_worker_becomes_a_dead_letter() {
 
 /// Both the confirmed retry and the unacknowledged original remain queued.
 #[test]
+#[ignore = "slow"]
 fn a_crash_between_confirm_and_ack_duplicates_the_task() {
     let broker = env::shared();
     let admin = Admin::new(broker, "between");
@@ -74,6 +75,7 @@ fn a_crash_between_confirm_and_ack_duplicates_the_task() {
 
 /// The broker requeues the unacknowledged original.
 #[test]
+#[ignore = "starts a broker"]
 fn a_crash_before_the_retry_is_confirmed_loses_nothing() {
     let broker = Broker::private("", "");
     let queue = env::unique("before");

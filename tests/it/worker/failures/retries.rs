@@ -139,6 +139,7 @@ fn the_dead_letter_queue_is_configurable() {
 
 /// RabbitMQ truncates its error texts to 255 bytes.
 #[test]
+#[ignore = "slow"]
 fn long_queue_names_work_despite_truncated_broker_errors() {
     let broker = env::shared();
     let admin = Admin::with_queue(broker, &"n".repeat(170), Kind::Quorum);

@@ -10,6 +10,7 @@ fn run(tasks: &[&str], options: &[&str], program: &str) -> (Ended, Vec<[String; 
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_reply_from_a_timer_is_not_a_skipped_reply() {
     let program = "import signal, sys
 signal.signal(signal.SIGALRM, lambda *_: print(line, end=''))
@@ -20,6 +21,7 @@ for line in sys.stdin: signal.setitimer(signal.ITIMER_REAL, float(line))";
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs Python"]
 fn threads_cause_one_warning_with_plain_lines() {
     let warnings = |setup: &str| {
         let program = format!(
@@ -33,6 +35,7 @@ fn threads_cause_one_warning_with_plain_lines() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_failing_exit_after_a_plain_reply_is_a_failure_whether_or_not_a_task_follows() {
     let program = "import select, sys
 print(input()); select.select([0], [], []); sys.exit(3)";
@@ -43,6 +46,7 @@ print(input()); select.select([0], [], []); sys.exit(3)";
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_second_reply_is_a_failure_whenever_it_comes() {
     // The second reply comes with the first, during the next task, or after the last.
     for (tasks, between) in [
@@ -63,6 +67,7 @@ for line in sys.stdin:
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_task_that_was_read_is_not_resent_after_a_clean_exit() {
     let program = "import sys
 for line in sys.stdin:
@@ -83,6 +88,7 @@ for line in sys.stdin:
     select.select([0], [], []); time.sleep(float(task['body']))";
 
 #[test]
+#[ignore = "real time, needs Python"]
 fn a_pause_between_tasks_does_not_count_towards_the_timeout() {
     let options = ["--json-lines", "--timeout", "1s", "--kill-after", "1m"];
     let ended = run(&["2", "0"], &options, PAUSING).0.expect(0);
@@ -90,6 +96,7 @@ fn a_pause_between_tasks_does_not_count_towards_the_timeout() {
 }
 
 #[test]
+#[ignore = "real time, needs Python"]
 fn a_program_that_stops_reading_is_replaced_at_no_cost_to_the_task() {
     let options = ["--json-lines", "--timeout", "1s", "--kill-after", "2s"];
     let ended = run(&["600", "0"], &options, PAUSING).0.expect(1);

@@ -26,21 +26,40 @@ fn check_example(language: &str) {
 }
 
 #[test]
+fn a_shell_loop_replies_with_an_output_or_an_error() {
+    let script = r#"while read -r request; do
+        id=$(echo "$request" | grep -o '"id":[^,}]*')
+        case $request in
+        *'"body":"bad"'*) echo "{$id, \"error\": \"no such film\"}" ;;
+        *) echo "{$id, \"output\": \"fine;\"}" ;;
+        esac
+    done"#;
+
+    let (ended, dead) = run_quietly(&["a", "bad", "c"], &["--json-lines"], &["sh", "-c", script]);
+    assert_eq!(ended.expect(0).stdout.matches("fine;").count(), 2);
+    assert_eq!(dead, [["bad", "COMMAND refused it: no such film"]]);
+}
+
+#[test]
+#[ignore = "needs Python"]
 fn the_python_example_works() {
     check_example("python");
 }
 
 #[test]
+#[ignore = "needs Node.js"]
 fn the_node_example_works() {
     check_example("js");
 }
 
 #[test]
+#[ignore = "needs jq"]
 fn the_jq_example_works() {
     check_example("jq");
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn the_recipe_for_a_leaking_program_restarts_it_and_fails_no_task() {
     let page = std::fs::read_to_string(env::root().join("docs/persistent-commands.md")).unwrap();
     let (_, after) = page.split_once("leaky.py 100`\n\n```python\n").unwrap();
@@ -56,6 +75,7 @@ fn the_recipe_for_a_leaking_program_restarts_it_and_fails_no_task() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn other_lines_are_log_output_and_complete_nothing() {
     let program = "import json, sys
 print('model loaded')
@@ -78,6 +98,7 @@ print('goodbye')";
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_request_has_headers_binary_bodies_and_a_new_id_per_attempt() {
     let broker = env::shared();
     let admin = Admin::new(broker, "json-request");
@@ -106,6 +127,7 @@ for line in sys.stdin:
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stalled_program_shows_its_stderr_once_with_several_slots() {
     let (broker, gate) = (env::shared(), env::Gate::new());
     let admin = Admin::new(broker, "json-stalled");

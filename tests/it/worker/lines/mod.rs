@@ -37,6 +37,7 @@ fn dead(ended: &Ended) -> Vec<[String; 2]> {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn one_command_per_slot_handles_all_tasks() {
     let broker = env::shared();
     let admin = Admin::new(broker, "lines");
@@ -57,6 +58,19 @@ for line in sys.stdin: print(os.getpid(), line.upper(), end='')";
 }
 
 #[test]
+fn a_shell_loop_keeps_its_state_and_refuses_a_task() {
+    let script = r#"while read -r task; do
+        count=$((count + 1))
+        if [ "$task" = bad ]; then printf '\025no such film\n'; else echo "$count $task"; fi
+    done"#;
+
+    let (ended, dead) = run_quietly(&["a", "bad", "c"], &["--lines"], &["sh", "-c", script]);
+    assert_eq!(ended.expect(0).stdout, "1 a\n3 c\n");
+    assert_eq!(dead, [["bad", "COMMAND refused it: no such film"]]);
+}
+
+#[test]
+#[ignore = "needs Python"]
 fn a_reply_can_report_a_failure() {
     let admin = Admin::new(env::shared(), "lines-refused");
     send(&admin, &["good", "bad", "better"]);
@@ -76,6 +90,7 @@ for line in sys.stdin: print('\\x15no such film' if 'bad' in line else os.getpid
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_command_that_exits_fails_its_unanswered_task() {
     let admin = Admin::new(env::shared(), "lines-ended");
     let all: Vec<String> = (0..200).map(|number| number.to_string()).collect();
@@ -96,6 +111,7 @@ for line in sys.stdin:
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn null_delimiters_allow_newlines_in_bodies_and_replies() {
     let broker = env::shared();
     let admin = Admin::new(broker, "lines-null");
@@ -129,6 +145,7 @@ for line in sys.stdin: print(line, end='')",
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_command_that_always_writes_stray_lines_stops_the_worker() {
     let admin = Admin::new(env::shared(), "lines-more");
     send(&admin, &["first", "second"]);
@@ -153,6 +170,7 @@ for line in sys.stdin: time.sleep(0.3); print(line, end='')";
 }
 
 #[test]
+#[ignore = "real time, needs Python"]
 fn a_reply_after_its_timeout_fails_no_other_task() {
     let admin = Admin::new(env::shared(), "lines-late");
     send(&admin, &["late", "end", "0", "1.1", "1.2", "1.3"]);
@@ -173,6 +191,7 @@ for line in sys.stdin:
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_terminated_command_that_exits_with_0_is_not_restarted() {
     let admin = Admin::new(env::shared(), "lines-stopped");
     let started = Scratch::path("begun");
@@ -199,6 +218,7 @@ for line in sys.stdin:
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_command_that_takes_long_to_finish_can_be_stopped() {
     let admin = Admin::new(env::shared(), "lines-long");
     send(&admin, &["x"]);
@@ -213,6 +233,7 @@ print('finishing', file=sys.stderr); time.sleep(600)";
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_command_may_save_its_state_at_the_end() {
     let admin = Admin::new(env::shared(), "lines-finish");
     let sums = Scratch::path("sum");
@@ -231,6 +252,7 @@ time.sleep(0.5); open('{}', 'w').write(str(sum)); sys.exit(4)",
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn another_worker_finishes_the_tasks_of_a_killed_one() {
     let broker = env::shared();
     let admin = Admin::new(broker, "lines-killed");

@@ -42,6 +42,7 @@ fn a_skipped_reply_fails_its_task() {
 /// Node sleeps while it joins its threads on the way out, which must not pass for waiting for a task.
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs Node.js"]
 fn a_crash_message_of_a_threaded_runtime_is_not_a_reply() {
     env::require_program("node");
     let program = "require('readline').createInterface({ input: process.stdin })
@@ -65,6 +66,7 @@ fn a_refusal_keeps_its_reason_if_the_program_then_exits() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_line_for_an_unread_task_fails_it_and_casts_doubt_on_earlier_results() {
     let program = "import select, sys, time
 for line in sys.stdin:
@@ -84,6 +86,7 @@ for line in sys.stdin:
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_crash_before_reading_a_task_does_not_fail_it() {
     let program = "import select, sys
 for line in sys.stdin:
@@ -94,6 +97,7 @@ for line in sys.stdin:
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn an_asynchronous_program_gets_one_task_at_a_time_with_its_own_stderr() {
     let broker = env::shared();
     let admin = Admin::new(broker, "lines-async");
@@ -147,6 +151,7 @@ fn cancelling_a_task_does_not_fail_the_next() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_that_never_reads_causes_a_warning() {
     let admin = Admin::new(env::shared(), "lines-unread");
     send(&admin, &["x"]);

@@ -12,6 +12,7 @@ fn run(tasks: &[&str], options: &[&str], program: &str, argument: &str) -> Ended
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_banner_that_only_a_restarted_program_prints_is_no_result() {
     let started = env::Scratch::path("started");
     let program = "import os, sys
@@ -24,6 +25,7 @@ print(input())";
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_program_whose_service_starts_late_costs_no_attempt() {
     let starts = env::Scratch::path("starts");
     let program = "import sys

@@ -16,6 +16,7 @@ fn served(at: [&str; 2]) -> (Admin, Running, String) {
 }
 
 #[test]
+#[ignore = "needs IPv6"]
 fn unsupported_requests_get_http_errors() {
     let (_admin, worker, address) = served(["--metrics", "[::1]:0"]);
     assert_eq!(get(&address, "/").status, 404);
@@ -62,6 +63,7 @@ fn an_endless_request_is_cut_off() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_clients_block_neither_probes_nor_tasks() {
     let (admin, worker, address) = served(ANY_PORT);
     // Opens more connections than the server allows, each with an incomplete request.

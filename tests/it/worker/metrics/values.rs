@@ -14,6 +14,7 @@ fn worker(queue: &str, options: &[&str]) -> (env::Running, String) {
 }
 
 #[test]
+#[ignore = "real time"]
 fn each_outcome_is_counted_once() {
     let broker = env::shared();
     let admin = Admin::new(broker, "numbers");

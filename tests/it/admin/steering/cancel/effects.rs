@@ -92,6 +92,7 @@ fn cancelling_terminates_a_running_task_and_notifies_its_sender() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_command_printed_by_a_bulk_send_cancels_its_batch() {
     let broker = env::shared();
     let admin = Admin::new(broker, "cancel-list");

@@ -33,6 +33,7 @@ fn a_body_matches_exactly_and_terminated_tasks_are_reported() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_task_that_is_sent_right_after_an_interrupted_command_runs() {
     let (job, _admin) = Job::new(env::shared());
     job.run(&["cancel", "creates the stream"]).expect(0);
@@ -52,6 +53,7 @@ fn a_task_that_is_sent_right_after_an_interrupted_command_runs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn whatever_is_sent_right_after_the_command_runs() {
     let (job, _admin) = Job::new(env::shared());
     let sent = job.send(&["letter"]).events("sent");
