@@ -21,7 +21,7 @@ impl Stalled {
         let mut command = env::on("worker", &env::shared().url, &admin.queue);
         command.args(line.split(' '));
         command.stdout(OwnedFd::from(full)).stderr(Stdio::piped());
-        let child = command.spawn().unwrap();
+        let child = env::launch(&mut command);
         Self { child, stdout }
     }
 

@@ -1,6 +1,7 @@
 //! Real brokers: one that the tests share, and private ones for tests that break theirs.
 
 use super::instance::{Instance, Settings, broker_script, describe, end_tests, last_line};
+use super::launch::output_of;
 use super::{HeavyTest, Scratch, root};
 use std::io::{self, Write as _};
 use std::path::PathBuf;
@@ -92,7 +93,7 @@ impl Broker {
     /// Runs `scripts/broker VERB` for a node of a cluster, counted from 1.
     pub fn script_for_node(&self, number: u32, verb: &str) {
         let node = format!("{}-{number}", self.name().unwrap());
-        let output = broker_script(Some(&node)).arg(verb).output().unwrap();
+        let output = output_of(broker_script(Some(&node)).arg(verb));
         assert!(output.status.success(), "{}", describe(&output));
     }
 
@@ -120,7 +121,7 @@ impl Broker {
             "note: the tests use the broker in AMQP_URL; unset it, and they start their own\n";
         io::stderr().write_all(note.as_bytes()).unwrap();
 
-        let output = broker_script(None).arg("status").output().unwrap();
+        let output = output_of(broker_script(None).arg("status"));
         if !output.status.success() {
             return Err(describe(&output));
         }
@@ -279,7 +280,7 @@ impl Broker {
     }
 
     fn run(&self, arguments: &[&str]) -> Output {
-        broker_script(self.name()).args(arguments).output().unwrap()
+        output_of(broker_script(self.name()).args(arguments))
     }
 }
 

@@ -16,7 +16,7 @@ impl Cleanup {
         let mut watchdog = wrapped(&["sh", "-c", WATCHDOG, "sh"], command);
         // A process group of its own shields the watchdog from Ctrl+C.
         watchdog.process_group(0).stdin(Stdio::piped());
-        Self(watchdog.spawn().unwrap())
+        Self(super::launch(&mut watchdog))
     }
 }
 

@@ -1,5 +1,6 @@
 //! Starts brokers with `scripts/broker`, lets tests reuse them, and stops each when no test needs it.
 
+use super::launch::output_of;
 use super::{Cleanup, root, unique};
 use std::io::{self, Write as _};
 use std::process::{self, Command, Output};
@@ -36,11 +37,7 @@ impl Instance {
         let name = unique("node").replace("it-", "test-");
         let stop = Cleanup::new(broker_script(Some(&name)).arg("stop"));
 
-        let output = broker_script(Some(&name))
-            .arg("start")
-            .args(options)
-            .output();
-        let output = output.unwrap();
+        let output = output_of(broker_script(Some(&name)).arg("start").args(options));
         if !output.status.success() {
             return Err(describe(&output));
         }

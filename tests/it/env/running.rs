@@ -14,9 +14,7 @@ use std::time::{Duration, Instant};
 pub fn spawn(mut command: Command) -> Running {
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let line = format!("{command:?}");
-    let mut child = command
-        .spawn()
-        .unwrap_or_else(|error| panic!("{line}: {error}"));
+    let mut child = super::launch(&mut command);
     let stdout = child.stdout.take().unwrap();
     let stderr = child.stderr.take().unwrap();
     Running {

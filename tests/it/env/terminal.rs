@@ -1,7 +1,8 @@
 //! Runs a command in a pseudo-terminal and reads the screen.
 
 use super::DEADLINE;
-use portable_pty::{Child, CommandBuilder, MasterPty, PtySize, native_pty_system};
+use super::launch::open_terminal;
+use portable_pty::{Child, CommandBuilder, MasterPty, PtySize};
 use std::ffi::OsString;
 use std::fs;
 use std::io::{Read as _, Write};
@@ -97,7 +98,7 @@ pub fn in_terminal(
     columns: u16,
     rows: u16,
 ) -> (Box<dyn MasterPty + Send>, Box<dyn Child + Send + Sync>) {
-    let pair = native_pty_system().openpty(size(columns, rows)).unwrap();
+    let pair = open_terminal(size(columns, rows));
     let mut builder = CommandBuilder::new(command.get_program());
     builder.args(command.get_args());
     for (name, value) in command.get_envs() {

@@ -99,7 +99,7 @@ fn the_output_for_a_closed_pipe_comes_with_the_resume() {
     everywhere(|user, options| {
         let mut command = user.script(&format!("-j 1 {options}"), "::: slow a b");
         command.stdout(Stdio::piped()).stderr(Stdio::null());
-        let mut run = command.spawn().unwrap();
+        let mut run = env::launch(&mut command);
         drop(run.stdout.take());
         user.write("go", "");
         let status = env::wait_for("the exit", || run.try_wait().unwrap());
@@ -287,7 +287,7 @@ fn a_success_whose_output_was_lost_does_not_count() {
     let mut command = user.command("run --pass-url --retries 0 sh -c");
     command.args(["[ ! -e fail ] && head -c 1000000 /dev/zero", ":::", "a"]);
     command.stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut blocked = command.spawn().unwrap();
+    let mut blocked = env::launch(&mut command);
     let name = env::wait_for("the job", || {
         Some(user.jobs().pop()?["name"].as_str()?.to_owned())
     });
@@ -313,7 +313,7 @@ fn a_failure_after_a_closed_pipe_costs_no_other_output() {
     let script = "echo $0 >> ran; until [ -e go$0 ]; do sleep 0.02; done; echo $0; [ $0 = a ]";
     command.args([script, ":::", "a", "b"]);
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut run = command.spawn().unwrap();
+    let mut run = env::launch(&mut command);
     user.wait_until_ran("a b");
     drop(run.stdout.take());
     kill_process(Pid::from_child(&run), Signal::INT).unwrap();

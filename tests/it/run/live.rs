@@ -143,7 +143,7 @@ fn a_reader_that_has_seen_enough_gets_one_line() {
             "b",
         ]);
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut run = command.spawn().unwrap();
+        let mut run = env::launch(&mut command);
         drop(run.stdout.take());
         env::wait_for("the list", || user.jobs().pop()?["sent"].as_u64());
         user.write("go", "");

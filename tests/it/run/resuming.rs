@@ -220,7 +220,7 @@ fn output_that_ctrl_c_has_cut_off_comes_with_the_resume() {
                 let user = User::new();
                 let mut command = user.script(options, "::: slow");
                 command.stdout(Stdio::piped()).stderr(Stdio::piped());
-                let mut run = command.spawn().unwrap();
+                let mut run = env::launch(&mut command);
                 user.wait_until_ran("slow");
                 drop(run.stdout.take());
                 kill_process(Pid::from_child(&run), Signal::INT).unwrap();

@@ -234,7 +234,7 @@ fn a_closed_stdout_stops_all_hosts() {
     };
     let mut command = hosts.command("-S a -- true");
     command.stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut launcher = command.spawn().unwrap();
+    let mut launcher = env::launch(&mut command);
     drop(launcher.stdout.take());
     let status = env::wait_for("the exit", || launcher.try_wait().unwrap());
     assert_eq!(status.code(), Some(74));

@@ -179,7 +179,7 @@ fn few_tasks_finish_ahead_of_a_slow_reader() {
     let mut command = hosts.command("-S : -j 2 --quiet --exit-when-empty -- sh -c");
     command.arg("echo >> started; head -c 50000 /dev/zero; echo");
     command.stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut launcher = command.spawn().unwrap();
+    let mut launcher = env::launch(&mut command);
     let mut printed = 0;
     for line in BufReader::new(launcher.stdout.take().unwrap()).split(b'\n') {
         assert_eq!(line.unwrap().len(), 50_000);

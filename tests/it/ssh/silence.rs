@@ -269,7 +269,7 @@ fn the_tasks_of_a_launcher_that_fails_are_requeued_after_their_commands_end() {
     let mut command = hosts.command("-S a --kill-after 2s -- sh -c");
     command.args([&script, "sh", "{}"]);
     command.stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut launcher = command.spawn().unwrap();
+    let mut launcher = env::launch(&mut command);
     hosts.wait_for_file("a");
     let mut other = hosts.launch("--log-format json", TICKING);
     other.event("waiting");
@@ -303,7 +303,7 @@ fn no_task_is_acknowledged_before_its_output_is_printed() {
     let mut command = hosts.command("-S a -j 2 -- sh -c");
     command.args(["head -c 200000 /dev/zero; echo; touch $0", "{}"]);
     command.stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut launcher = command.spawn().unwrap();
+    let mut launcher = env::launch(&mut command);
     hosts.wait_for_file("1");
     hosts.wait_for_file("2");
     // Nobody reads the output, so the worker cannot answer. This returns long after both tasks have ended.
