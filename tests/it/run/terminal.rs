@@ -9,7 +9,8 @@ const TASK: &str =
 /// An interactive shell in which `line` is typed, once its task runs. Also returns the task's process ID.
 fn typed(user: &User, line: &str) -> (Terminal, String) {
     user.write("task", TASK);
-    let setup = r"chmod +x task; PATH=${0%/*}:$PATH PS1='prompt> ' exec bash --norc";
+    // Bash would cut the user's history file to 500 lines.
+    let setup = r"chmod +x task; HISTFILE= INPUTRC=/dev/null PATH=${0%/*}:$PATH PS1='prompt> ' exec bash --norc";
     let mut terminal = Terminal::run(
         &user.wrapped(&["bash", "-c", setup], &user.command("")),
         80,
