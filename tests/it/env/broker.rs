@@ -161,6 +161,10 @@ impl Broker {
     /// for `eval`, which `scripts/broker` passes directly to the node.
     pub fn ctl(&self, arguments: &[&str]) -> String {
         let output = self.run(&[&["ctl"], arguments].concat());
+        if !output.status.success() && describe(&output).contains("AMQP_URL is set") {
+            end_tests(&describe(&output));
+        }
+
         assert!(
             output.status.success(),
             "rabbitmqctl {arguments:?}: {}",
