@@ -66,6 +66,7 @@ fn worker(url: &str, queue: &str, arguments: &[&str]) -> env::Running {
 }
 
 #[test]
+#[ignore = "slow"]
 fn dead_letters_survive_fifty_listings_when_quorum_is_the_default_type() {
     let broker = env::shared();
     if !applies_since(broker, DEFAULT_TYPES, "default queue types") {

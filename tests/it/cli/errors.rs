@@ -15,6 +15,7 @@ fn both(arguments: &[&str]) -> [env::Ended; 2] {
 }
 
 #[test]
+#[ignore = "needs a name server"]
 fn connection_errors_name_their_cause() {
     let nowhere = "cannot connect to amqp://guest@localhost:1: connection refused";
     let wrong_password = env::shared().url_with("guest:wrong", "");

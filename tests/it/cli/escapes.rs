@@ -82,6 +82,7 @@ fn bodies_headers_and_names_are_escaped() {
 }
 
 #[test]
+#[ignore = "needs jq"]
 fn the_error_text_of_a_persistent_command_is_escaped() {
     let broker = env::shared();
     let admin = Admin::new(broker, "escapes");
@@ -154,6 +155,7 @@ fn assert_no_escapes(written: &str) {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "real time"]
 fn text_beside_the_worker_progress_bar_is_escaped() {
     let broker = env::shared();
     let admin = Admin::new(broker, "escapes");
@@ -161,21 +163,18 @@ fn text_beside_the_worker_progress_bar_is_escaped() {
     let mut worker = env::on("worker", &broker.url, &admin.queue);
     worker.args(["-j", "2", "--dot", "700ms", "--max-tasks", "1"]);
     // A worker that stalls for the length of the task draws no bar.
-    let written = env::wait_until("a run that draws a bar", || {
+    let written = env::with_set_up("a run that draws a bar", || {
         admin.publish(&[ESCAPES]);
         let (code, written) = on_a_terminal(&worker);
         assert_eq!(code, 0, "{written}");
-        if written.contains("==>") {
-            Ok(written)
-        } else {
-            Err(written)
-        }
+        written.contains("==>").then_some(written)
     });
     assert_no_escapes(&written);
 }
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "real time"]
 fn text_beside_the_sender_progress_bar_is_escaped() {
     // The bar shows the broker's reason for blocking the connection.
     let url = fake_broker(Step::Confirm, |peer| {

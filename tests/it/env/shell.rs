@@ -46,6 +46,7 @@ impl Shell {
             .env("TASK_QUEUE", &admin.queue)
             .env("XDG_STATE_HOME", directory.path().join(".state"))
             .env("LC_ALL", "C")
+            .env_remove("TASK_HISTORY")
             .env_remove("AMQP_MANAGEMENT_URL")
             .current_dir(directory.path())
             .process_group(0)

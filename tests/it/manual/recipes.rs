@@ -110,6 +110,7 @@ fn a_pipeline_writes_its_output_file() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_download_continues_a_partial_file() {
     for (mut shell, _) in run("A download that continues") {
         assert_eq!(shell.read("data.txt"), shell.read("server/data.txt"));
@@ -118,6 +119,7 @@ fn a_download_continues_a_partial_file() {
 }
 
 #[test]
+#[ignore = "needs curl"]
 fn a_crawl_makes_a_file_for_each_url() {
     for (mut shell, _) in run("A file for each URL") {
         let pages = shell.run("cd pages/file:$PWD/site && ls && cat page_page.html");
@@ -153,6 +155,7 @@ fn spreadsheet_columns_become_arguments() {
 }
 
 #[test]
+#[ignore = "needs jq"]
 fn json_fields_become_arguments() {
     for (shell, _) in run("Tasks from JSON") {
         let expected = "convert in/cat.jpg -resize 640 cat.png\n\

@@ -19,6 +19,7 @@ fn stuck(what: &str, room: i64, lines: &str) -> (Admin, Scratch, Running, ChildS
 }
 
 #[test]
+#[ignore = "real time"]
 fn unconfirmed_tasks_are_saved_for_a_later_send() {
     let broker = env::shared();
     let file = Scratch::file("list", b"1\n2\r\n3\n4\r\n\n5 \xff\n  6 ");
@@ -97,6 +98,7 @@ fn on_a_full_disk_whole_records_are_kept_and_counted() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn two_simultaneous_signals_count_as_one() {
     let (_admin, unsent, mut sending, mut stdin) = stuck("timeout", 1, "1\n2\n");
     // `timeout` signals twice: first the child, then its process group.

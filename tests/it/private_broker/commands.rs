@@ -91,6 +91,9 @@ fn a_run_starts_the_private_broker_and_other_commands_share_it() {
     let run = owner.worker("run -k echo ::: a b").expect(0);
     assert_eq!(run.says("starting RabbitMQ").stdout, "a\nb\n");
 
+    let status = owner.worker("broker status").expect(0).stdout;
+    assert!(status.contains("running"), "{status}");
+
     let url = owner.worker("broker").expect(0).stdout;
     on("new_task", &url, &["c"]).expect(0);
     let worked = on("worker", &url, &["--exit-when-empty", "--", "cat"]);

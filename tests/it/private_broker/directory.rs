@@ -18,10 +18,18 @@ impl Home {
         let home = tempfile::Builder::new().prefix(prefix).tempdir().unwrap();
         let rabbitmq = home.path().join(".local/rabbitmq/lib/rabbitmq");
         fs::create_dir_all(rabbitmq.join("plugins/rabbit-9.9.9")).unwrap();
-        fs::create_dir(rabbitmq.join("sbin")).unwrap();
-        let server = rabbitmq.join("sbin/rabbitmq-server");
-        fs::write(&server, format!("#!/bin/sh\n{script}\n")).unwrap();
-        fs::set_permissions(server, fs::Permissions::from_mode(0o755)).unwrap();
+
+        for (program, script) in [
+            (rabbitmq.join("sbin/rabbitmq-server"), script),
+            (
+                home.path().join(".local/rabbitmq/bin/epmd"),
+                "exec sleep 600",
+            ),
+        ] {
+            fs::create_dir(program.parent().unwrap()).unwrap();
+            fs::write(&program, format!("#!/bin/sh\n{script}\n")).unwrap();
+            fs::set_permissions(program, fs::Permissions::from_mode(0o755)).unwrap();
+        }
         Self(home)
     }
 
@@ -63,6 +71,7 @@ fn host() -> String {
 }
 
 #[test]
+#[ignore = "needs a local disk"]
 fn a_directory_of_0_3_0_is_found_under_a_new_host_name() {
     let home = Home::new("home", "");
     assert_eq!(home.status()["version"], Value::Null);

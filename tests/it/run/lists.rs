@@ -2,6 +2,18 @@ use super::User;
 use crate::env;
 
 #[test]
+fn lists_from_files_are_combined_or_paired() {
+    let user = User::new();
+    user.write("letters", "a\nb\n");
+    user.write("digits", "1\n2\n");
+
+    for (option, expected) in [("", "a 1\na 2\nb 1\nb 2\n"), ("--link", "a 1\nb 2\n")] {
+        let ended = user.worker(&format!("run -k {option} -a letters -a digits echo"));
+        assert_eq!(ended.expect(0).stdout, expected);
+    }
+}
+
+#[test]
 #[ignore = "needs GNU parallel"]
 fn a_dry_run_prints_what_gnu_parallel_does_and_needs_no_broker() {
     env::require_program("parallel");

@@ -146,11 +146,8 @@ impl User {
 
     /// `inner` as the arguments of `wrapper`.
     pub fn wrapped(&self, wrapper: &[&str], inner: &Command) -> Command {
-        let mut command = Command::new(wrapper[0]);
-        command.args(&wrapper[1..]).current_dir(self.path(""));
-        command.arg(inner.get_program()).args(inner.get_args());
-        let variables = inner.get_envs();
-        command.envs(variables.filter_map(|(name, value)| Some((name, value?))));
+        let mut command = env::wrapped(wrapper, inner);
+        command.current_dir(self.path(""));
         command
     }
 

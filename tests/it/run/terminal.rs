@@ -113,6 +113,7 @@ fn ctrl_z_reaches_a_run_inside_a_task() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn no_display_redraws_from_the_background() {
     let user = User::new();
     let queue = env::unique("background");

@@ -1,6 +1,7 @@
 //! What `-S` accepts and refuses before it connects.
 
-use crate::env::{self, Ended};
+use crate::env::{self, Admin, Ended, Kind};
+use crate::run::User;
 
 /// Runs `worker` without `ssh` on its `PATH`.
 fn worker(arguments: &[&str]) -> Ended {
@@ -10,6 +11,18 @@ fn worker(arguments: &[&str]) -> Ended {
         .env("PATH", "/nonexistent");
     command.args(arguments);
     env::spawn(command).ended()
+}
+
+#[test]
+fn a_host_file_may_name_this_machine() {
+    let user = User::new();
+    let admin = Admin::with_queue(env::shared(), "host-file", Kind::Plain);
+    admin.publish(&["a", "b"]);
+    user.write("hosts", "1/:\n");
+
+    let options = "--sshloginfile hosts --quiet --exit-when-empty";
+    let ended = user.worker(&format!("-q {} {options} -- echo {{}}", admin.queue));
+    assert_eq!(ended.expect(0).stdout, "a\nb\n");
 }
 
 #[test]

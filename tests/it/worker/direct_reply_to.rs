@@ -16,6 +16,28 @@ fn ask(options: &str, script: &str) -> Answer {
 }
 
 #[test]
+fn a_result_goes_to_a_queue_that_reply_to_allows() {
+    let broker = env::shared();
+    let [tasks, replies] =
+        ["tasks", "replies"].map(|name| Admin::with_queue(broker, name, Kind::Plain));
+    tasks.publish_with_reply_to("question", &replies.queue);
+
+    let options = [
+        "--reply-to",
+        &replies.queue,
+        "--max-tasks",
+        "1",
+        "--",
+        "cat",
+    ];
+    env::worker(broker, &tasks.queue, &options)
+        .ended()
+        .expect(0);
+    replies.wait_for_ready(1);
+    assert_eq!(replies.bodies(), [b"question"]);
+}
+
+#[test]
 fn the_reply_carries_stdout_and_the_exit_status() {
     for (options, script, expected) in [
         ("-j 1", "cat", "done 0: question"),

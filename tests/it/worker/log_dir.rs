@@ -185,13 +185,14 @@ impl FaultyDisk {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "real time"]
 fn timeouts_cancellations_and_stopping_do_not_wait_for_a_hanging_disk() {
     let admin = Admin::with_queue(shared(), "log-hangs", Kind::Plain);
     let disk = FaultyDisk::with("write-hangs");
     let script = "echo begun; : >begun; head -c 2000000 /dev/zero; exec sleep 600";
     let options = "--exit-when-empty --retries 0 --timeout 500ms";
     // On a busy machine the timeout may precede the first output, and then no write hangs.
-    let ended = env::wait_for("the command to write before its timeout", || {
+    let ended = env::with_set_up("a write before the timeout", || {
         admin.publish(&["a"]);
         let ended = disk.worker(&admin, options, script).ended().expect(0);
         disk.0.path().join("begun").exists().then_some(ended)

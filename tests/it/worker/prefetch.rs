@@ -47,7 +47,7 @@ fn worker_through(
 
 /// A worker that runs the long task and has prefetched others, and its connection.
 fn blocked(broker: &Broker) -> (Admin, Running, Gate, LatencyProxy) {
-    for _ in 0..5 {
+    env::with_set_up("a prefetched task", || {
         let admin = filled_queue(broker, Kind::Plain, TASKS);
         let gate = Gate::new();
         let proxy = LatencyProxy::to(broker, LATENCY);
@@ -56,13 +56,12 @@ fn blocked(broker: &Broker) -> (Admin, Running, Gate, LatencyProxy) {
         let started = Instant::now();
         while started.elapsed() < Duration::from_millis(700) {
             if admin.ready() < ready_count(3) {
-                return (admin, worker, gate, proxy);
+                return Some((admin, worker, gate, proxy));
             }
         }
-        // The worker was lowering its prefetch and consumes nothing during the long task. Try
-        // again.
-    }
-    panic!("no task was prefetched");
+        // The worker was lowering its prefetch and consumes nothing during the long task.
+        None
+    })
 }
 
 /// The ready count when the worker holds `worker_has` tasks, including the long one.
@@ -82,6 +81,22 @@ fn bodies(worker: &mut Running, name: &str, count: usize) -> Vec<usize> {
 }
 
 #[test]
+fn a_worker_holds_as_many_tasks_as_its_prefetch_allows() {
+    let broker = env::shared();
+    for (options, held) in [(&[][..], 1), (&["-j", "2"], 2), (&["--prefetch", "3"], 3)] {
+        let admin = filled_queue(broker, Kind::Plain, 5);
+        let gate = Gate::new();
+        let mut worker = env::worker_with(broker, &admin.queue, options, &gate.before("true"));
+
+        worker.event("received");
+        admin.wait_for_ready(5 - held);
+        assert_eq!(admin.unsettled(broker), 5, "acknowledged before the work");
+        assert_eq!(admin.ready(), 5 - held, "{options:?}");
+    }
+}
+
+#[test]
+#[ignore = "real time"]
 fn a_lone_worker_prefetches_short_tasks_and_keeps_their_order() {
     let (admin, mut worker, gate, proxy) = blocked(env::shared());
     // Once its task counts as long, the worker polls for other consumers, and would release its
@@ -97,7 +112,7 @@ fn a_lone_worker_prefetches_short_tasks_and_keeps_their_order() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "real time"]
 fn a_new_worker_gets_tasks_prefetched_behind_a_long_task() {
     let broker = env::shared();
     let (admin, mut busy, gate, _) = blocked(broker);

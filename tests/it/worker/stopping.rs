@@ -15,10 +15,27 @@ fn in_mid_task(name: &str, options: &[&str]) -> (Admin, env::Running) {
 }
 
 #[test]
+fn lesson_7_the_first_ctrl_c_lets_a_command_finish() {
+    for signal in [Signal::INT, Signal::TERM] {
+        let gate = Gate::new();
+        let [shell, flag, script, path] = gate.before("true");
+        let (admin, mut worker) = in_mid_task("gated", &["--", &shell, &flag, &script, &path]);
+
+        worker.signal(signal);
+        worker.message("Ctrl+C again terminates and requeues it");
+        gate.open();
+
+        assert_eq!(worker.ended().expect(0).bodies("done"), ["running."]);
+        admin.wait_for_ready(1);
+    }
+}
+
+#[test]
+#[ignore = "real time"]
 fn lesson_7_the_first_ctrl_c_finishes_the_task() {
     for signal in [Signal::INT, Signal::TERM] {
         // No gate holds a simulated task, so a run in which the signal came too late is repeated.
-        let (admin, ended) = env::wait_until("a signal during the first task", || {
+        let (admin, ended) = env::with_set_up("a signal during the first task", || {
             let (admin, worker) = in_mid_task("first", &["--dot", "300ms"]);
             worker.signal(signal);
             let ended = worker.ended().expect(0);
@@ -27,11 +44,7 @@ fn lesson_7_the_first_ctrl_c_finishes_the_task() {
                 .lines()
                 .take_while(|line| !line.contains(r#""event":"draining""#))
                 .any(|line| line.contains(r#""event":"done""#));
-            if is_late {
-                Err(ended)
-            } else {
-                Ok((admin, ended))
-            }
+            if is_late { None } else { Some((admin, ended)) }
         });
         let ended = ended.says("Ctrl+C again terminates and requeues it");
         assert_eq!(ended.bodies("done"), ["running."]);

@@ -74,7 +74,6 @@ fn untrusted_or_outdated_broker_fails_without_retries() {
 }
 
 #[test]
-#[ignore = "starts a broker"]
 fn broker_requires_a_client_certificate() {
     let tls = Tls::shared();
     let ca = tls.path("ca.pem");
@@ -129,7 +128,6 @@ fn broker_requires_a_client_certificate() {
 }
 
 #[test]
-#[ignore = "starts a broker"]
 fn log_in_by_certificate() {
     let tls = Tls::shared();
     let ca = tls.path("ca.pem");

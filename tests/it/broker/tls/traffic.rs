@@ -41,7 +41,6 @@ fn works_with_each_tls_version_and_host_form() {
 }
 
 #[test]
-#[ignore = "starts a broker"]
 fn reads_concatenated_ca_files() {
     let tls = Tls::shared();
     let queue = env::unique("joined");

@@ -5,6 +5,7 @@ use crate::env::fake::{Step, fake_broker};
 use crate::env::{self, Admin, Kind, command, spawn};
 
 #[test]
+#[ignore = "needs a name server"]
 fn unreachable_broker() {
     let user = User::unknown();
     user.expect_failure("localhost:1", &[], 69);

@@ -176,6 +176,7 @@ fn a_large_base_file_is_an_ordinary_file_and_is_restored_for_the_next_input() {
 }
 
 #[test]
+#[ignore = "needs sparse files"]
 fn holes_stay_holes_both_ways() {
     let script = "echo start > image; truncate -s 20M image; echo middle >> image; truncate -s 40M image
         run --quiet --output {}.copy 'test $(du -k {} | cut -f 1) -lt 1000 && cp --sparse=always {} {out}' ::: image

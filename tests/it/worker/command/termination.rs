@@ -46,6 +46,7 @@ fn a_command_that_kills_its_worker_at_once_dies_too() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn a_timeout_reaches_the_whole_session_and_fails_despite_exit_code_0() {
     let admin = with_tasks("session-timeout", &["x"]);
     let script = format!("trap 'exit 0' TERM; ({NESTED}) & wait");

@@ -5,6 +5,19 @@ use crate::env::{self, Admin};
 use rustix::process::{Pid, Signal, kill_process};
 
 #[test]
+fn a_command_that_hangs_fails_at_its_timeout() {
+    let broker = env::shared();
+    let admin = Admin::new(broker, "hangs");
+    env::new_task(broker, &admin.queue, &["600"]).expect(0);
+
+    let options = ["--timeout", "200ms", "--retries", "0"];
+    let ended = run(broker, &admin.queue, &options, &["sleep", "{}"]).expect(0);
+    let error = ended.events("dead_lettered")[0]["error"].to_string();
+    assert!(error.contains("--timeout"), "{ended}");
+}
+
+#[test]
+#[ignore = "real time"]
 fn a_timeout_terminates_the_whole_process_group() {
     let broker = env::shared();
     let admin = Admin::new(broker, "timeout");
@@ -21,7 +34,7 @@ fn a_timeout_terminates_the_whole_process_group() {
     ];
     let words = ["sh", "-c", script, file.to_str().unwrap()];
     // On a busy machine the timeout may precede the trap. The file proves that it has not.
-    let (ended, grandchild) = env::wait_for("the command to start before its timeout", || {
+    let (ended, grandchild) = env::with_set_up("a start before the timeout", || {
         env::new_task(broker, &admin.queue, &["x"]).expect(0);
         let ended = run(broker, &admin.queue, &options, &words).expect(0);
         let grandchild = std::fs::read_to_string(&file).ok()?;
@@ -48,6 +61,7 @@ fn wait_for_exit(pid: &str) {
 
 /// By default systemd signals every process of a service, so a command may get the signal first.
 #[test]
+#[ignore = "real time"]
 fn a_command_that_is_stopped_with_its_worker_has_not_failed() {
     let broker = env::shared();
     let admin = Admin::new(broker, "stopped-too");

@@ -190,6 +190,9 @@ fn escape_regex(name: &str) -> String {
 mod tests {
     use super::*;
 
+    /// The integration tests show that a request ends at this timeout, without measuring it.
+    const _: () = assert!(TIMEOUT.as_secs() <= 5, "a silent API holds up `status`");
+
     #[test]
     fn escapes_names_for_patterns_and_paths() {
         assert_eq!(escape_regex("a.b-c(1)$ é"), r"a\.b\-c\(1\)\$\ é");

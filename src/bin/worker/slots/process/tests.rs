@@ -43,14 +43,18 @@ fn a_task_is_either_released_or_interrupted() {
 #[test]
 fn a_process_gets_its_streams_arguments_environment_and_session() {
     let (reader, writer) = pipe().unwrap();
-    let script = c"echo $0 $A $HOME; ps -o sid= -p $$ >&2; echo $$; kill -PIPE $$; echo no";
-    let streams = [None, Some(writer.as_fd()), Some(writer.as_fd())];
+    let script = c"echo $0 $A $HOME; read -r _; echo $$ >&2; kill -PIPE $$; echo no";
+    let (stdin, gate) = pipe().unwrap();
+    let streams = [&stdin, &writer, &writer].map(|stream| Some(stream.as_fd()));
     let pid = spawn(c"/bin/sh", &[c"name", c"-c", script], &[c"A=1"], streams).unwrap();
+    assert_eq!(rustix::process::getsid(Some(pid)), Ok(pid));
+
+    drop(gate);
     let status = wait_for(pid).unwrap();
     drop(writer);
     let output = io::read_to_string(File::from(reader)).unwrap();
     let lines: Vec<&str> = output.lines().map(str::trim).collect();
-    assert_eq!(lines, ["name 1", &pid.to_string(), &pid.to_string()]);
+    assert_eq!(lines, ["name 1", &pid.to_string()]);
     assert_eq!(status.terminating_signal(), Some(13));
 }
 
