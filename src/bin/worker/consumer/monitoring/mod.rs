@@ -97,7 +97,7 @@ impl Monitoring {
         let served = Arc::clone(&endpoints);
         let respond = move |request: &HttpRequest| served.respond(&request.path);
         spawn("metrics", move || {
-            http::serve(&listener, http::CONNECTION_TIMEOUT, respond)
+            http::serve(&listener, http::CONNECTION_TIMEOUT, respond);
         })?;
         report.note(&match bound {
             ListenAddress::Tcp(bound) => format!("metrics are at http://{bound}/metrics"),
