@@ -125,6 +125,7 @@ impl Broker {
         if !output.status.success() {
             return Err(describe(&output));
         }
+        io::stderr().write_all(&output.stdout).unwrap();
 
         Ok(Self {
             url,
@@ -162,7 +163,7 @@ impl Broker {
     pub fn ctl(&self, arguments: &[&str]) -> String {
         let output = self.run(&[&["ctl"], arguments].concat());
         if !output.status.success() && describe(&output).contains("AMQP_URL is set") {
-            end_tests(&describe(&output));
+            end_tests(String::from_utf8_lossy(&output.stderr).trim());
         }
 
         assert!(

@@ -3,6 +3,7 @@
 //! `openpty` returns descriptors that become close-on-exec only afterwards. A process that starts in between keeps the
 //! terminal open, and the terminal's test waits for that process. If that process is a broker, the test never ends.
 
+use super::cleanup::run_marker;
 use portable_pty::{PtyPair, PtySize, native_pty_system};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::RwLock;
@@ -15,8 +16,12 @@ pub(super) fn open_terminal(size: PtySize) -> PtyPair {
     native_pty_system().openpty(size).unwrap()
 }
 
-/// Replaces [`Command::spawn`].
+/// Replaces [`Command::spawn`]. The process and its children end with the tests.
 pub fn launch(command: &mut Command) -> Child {
+    launch_unmarked(command.envs([run_marker()]))
+}
+
+pub(super) fn launch_unmarked(command: &mut Command) -> Child {
     let _shared = DESCRIPTORS.read();
     let child = command.spawn();
     child.unwrap_or_else(|error| panic!("{command:?}: {error}"))

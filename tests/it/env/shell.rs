@@ -1,7 +1,6 @@
 //! A bash session with both commands on `PATH`, for testing transcripts and the manual's examples.
 
-use super::{Admin, Running, shared, spawn};
-use rustix::process::{Pid, Signal, kill_process_group};
+use super::{Admin, Cleanup, Running, shared, spawn};
 use std::io::Write as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -13,6 +12,7 @@ const SEPARATOR: char = '\x1e';
 
 /// A shell with its own directory and queue. Dropping it kills its background jobs.
 pub struct Shell {
+    _kill_jobs: Cleanup,
     bash: Running,
     stdin: ChildStdin,
     directory: TempDir,
@@ -53,7 +53,10 @@ impl Shell {
             .stdin(Stdio::piped());
         let mut bash = spawn(command);
         let stdin = bash.stdin();
+
+        let kill_group = format!("kill -9 -{}", bash.id());
         Self {
+            _kill_jobs: Cleanup::new(Command::new("sh").args(["-c", &kill_group])),
             bash,
             stdin,
             directory,
@@ -95,12 +98,5 @@ impl Shell {
     /// A client for the shell's queue.
     pub fn admin(&self) -> &Admin {
         &self.admin
-    }
-}
-
-impl Drop for Shell {
-    fn drop(&mut self) {
-        let group = Pid::from_raw(self.bash.id().try_into().unwrap()).unwrap();
-        let _ = kill_process_group(group, Signal::KILL);
     }
 }

@@ -107,6 +107,9 @@ pub fn in_terminal(
             None => builder.env_remove(name),
         }
     }
+
+    let (name, value) = super::cleanup::run_marker();
+    builder.env(name, value);
     builder.env("TERM", "xterm-256color");
     let folder: Option<OsString> = command.get_current_dir().map(Into::into);
     builder.cwd(folder.unwrap_or_else(|| super::root().into()));
