@@ -1,9 +1,9 @@
 //! Implements `--generate` and `--generate-to`, which print or install shell completions and manual pages.
 
 use super::artifact::Generate;
-use super::completions::completions;
 use super::definition::{CommandLine, command};
 use super::manual::manual;
+use super::tab_completion::completions;
 use crate::base::{ExitCode, Fault, Kind};
 use crate::output::stdout_fault;
 use anyhow::Result;

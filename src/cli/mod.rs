@@ -5,7 +5,6 @@
 mod arguments;
 mod artifact;
 mod common;
-mod completions;
 mod definition;
 mod generate;
 mod given;
@@ -13,6 +12,7 @@ mod manual;
 mod output_values;
 mod parse;
 mod queue_type;
+mod tab_completion;
 
 pub use arguments::{CONCEALED, disable_process_inspection, without_password};
 pub use artifact::Generate;

@@ -5,10 +5,11 @@
 //! - `single`, `bulk` and `collect` each run one mode and choose its exit code. `embedded` sends the
 //!   list of `worker run`.
 //! - `send` connects the components to the event loop of [`crate::publisher`].
-//! - The components: `input` yields tasks, `recorder` and `history` store their outcomes, `results`
+//! - The components: `input` yields tasks, `recorder` and `batch_progress` store their outcomes, `results`
 //!   prints what workers return, and `reporter` renders messages.
 
 mod args;
+mod batch_progress;
 mod bounded_line;
 mod bulk;
 mod collect;
@@ -17,7 +18,6 @@ mod counts;
 mod embedded;
 mod halt;
 mod hints;
-mod history;
 mod input;
 pub mod joblog;
 mod metrics_file;

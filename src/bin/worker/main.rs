@@ -25,7 +25,7 @@
 //! - [`disk`]: describes a disk, and waits for room on a full disk.
 //! - [`job_control`]: handles Ctrl+Z, and knows whether Ctrl+C reaches this process.
 //! - [`terms`]: the words that differ between messages about a queue and messages about a job.
-//! - [`table`]: a compact map from numbers to small values.
+//! - [`number_map`]: a compact map from numbers to small values.
 
 mod admin;
 mod broker;
@@ -36,6 +36,7 @@ mod entry;
 mod helper;
 mod job_control;
 mod login;
+mod number_map;
 mod observe;
 mod output_file;
 mod requests;
@@ -44,7 +45,6 @@ mod sink;
 mod slots;
 mod ssh;
 mod stderr;
-mod table;
 mod template;
 mod terms;
 mod transfer;

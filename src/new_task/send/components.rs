@@ -1,6 +1,6 @@
 //! The parts of `new_task` that outlive the publisher, because the summary and the exit code need them.
 
-use crate::new_task::history::BatchHistory;
+use crate::new_task::batch_progress::BatchHistory;
 use crate::new_task::input::Pending;
 use crate::new_task::recorder::Recorder;
 use crate::new_task::reporter::Reporter;

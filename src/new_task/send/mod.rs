@@ -8,8 +8,8 @@ mod sender;
 
 pub use components::Components;
 
+use super::batch_progress::BatchHistory;
 use super::config::{ResultMode, ResultsConfig, SendConfig};
-use super::history::BatchHistory;
 use super::input::{PendingTask, PipeWatch};
 use super::reporter::Reporter;
 use super::results::{ResultKey, journal};

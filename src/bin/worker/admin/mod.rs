@@ -5,7 +5,7 @@ mod cancel;
 mod config;
 mod dead;
 mod delete;
-mod history;
+mod history_view;
 pub mod management;
 mod not_obeying;
 mod purge;
@@ -22,7 +22,7 @@ pub use cancel::{CancelSyntax, CancelTarget, is_batch_id};
 pub use config::{Config, Consent, RETRY_FOR, Refresh};
 pub use dead::{CauseSummary, Selection, Terminator, causes, note_awaiting_retry, retry_causes};
 pub use delete::delete_if_empty;
-pub use history::{Filter, Period, attempts, awaiting_retry};
+pub use history_view::{Filter, Period, attempts, awaiting_retry};
 pub use status::{ProgressDisplay, columns, terminal_size};
 pub use steer::Steering;
 
@@ -95,10 +95,10 @@ pub fn run(action: AdminAction, config: &Config, report: &mut Report) -> Result<
         AdminAction::DropDead(selection, consent) => {
             dead::discard(config, &selection, consent, report)
         }
-        AdminAction::SummarizeHistory(period) => history::summarize(config, &period, report),
-        AdminAction::ListHistory(filter) => history::list(config, &filter, report),
-        AdminAction::ListHistoryAsCsv(filter) => history::list_csv(config, &filter, report),
-        AdminAction::PrintLog(text) => history::print_log(config, &text, report),
+        AdminAction::SummarizeHistory(period) => history_view::summarize(config, &period, report),
+        AdminAction::ListHistory(filter) => history_view::list(config, &filter, report),
+        AdminAction::ListHistoryAsCsv(filter) => history_view::list_csv(config, &filter, report),
+        AdminAction::PrintLog(text) => history_view::print_log(config, &text, report),
         AdminAction::Purge(consent) => purge::run(config, consent, report),
         AdminAction::Delete(consent) => delete::run(config, consent, report),
     };

@@ -5,7 +5,7 @@ use super::dead::describe_ages;
 use super::stats_poller::StatsPoller;
 use crate::completion::core::{Completion, ENDLESS_SENDER_HINT, OnUnknown, Role};
 use crate::completion::{Caller, await_verdict};
-use crate::observe::history::{AwaitsUs, SENDER_TIMEOUT};
+use crate::observe::history_reader::{AwaitsUs, SENDER_TIMEOUT};
 use crate::observe::{Count, QueueStats, Snapshot};
 use serde_json::json;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! Performs the I/O for the state machine `Completion`, until it has decided whether the job is finished.
 
 use super::core::{Answer, Completion, Outages, Question, Step};
-use crate::observe::history::AwaitsUs;
+use crate::observe::history_reader::AwaitsUs;
 use crate::observe::{
     HOLD_NOTICE, JobQueues, MARKER_PREFIX, Observer, PauseState, Plan, Poller, QueueStats,
     Snapshot, Workers,

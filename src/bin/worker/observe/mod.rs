@@ -8,7 +8,7 @@ mod counter;
 mod delay_index;
 mod delay_queues;
 mod delays;
-pub mod history;
+pub mod history_reader;
 mod hold;
 mod leftovers;
 mod observation;

@@ -1,7 +1,7 @@
 //! Takes snapshots of a queue and its workers.
 
 use super::counter::{Counter, JobQueues};
-use super::history::{AwaitsUs, RecentSenders, SENDER_TIMEOUT, recent_senders};
+use super::history_reader::{AwaitsUs, RecentSenders, SENDER_TIMEOUT, recent_senders};
 use super::pause::PauseReader;
 use super::plan::{Plan, Workers};
 use super::presence::Scope;

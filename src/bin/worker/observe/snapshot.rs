@@ -2,7 +2,7 @@
 
 use super::count::Count;
 use super::delay_queues::DelayQueues;
-use super::history::SENDER_TIMEOUT;
+use super::history_reader::SENDER_TIMEOUT;
 use super::hold::describe_hold;
 use super::observation::Observation;
 use crate::requests::{LostNode, Survey, WorkerState, WorkerStatus};

@@ -7,17 +7,17 @@
 //! `target` finds an input's output and gathers the facts. An `attempt` lets the command write into a `staging`
 //! directory, and a `replacement` commits the result with any `extras`. `leftovers` deals with the directories of
 //! attempts that have ended. The only state is in those directories and in the stamp, so a second delivery of a task is
-//! harmless. `room` decides whether a full disk or the input is to blame for a failed write, and `sharing` whether a
+//! harmless. `fit` decides whether a full disk or the input is to blame for a failed write, and `sharing` whether a
 //! changed file deserves a `warning`.
 
 mod attempt;
 mod extras;
 mod file_info;
+mod fit;
 mod inventory;
 mod leftovers;
 mod mark;
 mod replacement;
-mod room;
 mod rules;
 mod settings;
 mod sharing;
@@ -32,7 +32,7 @@ mod warning;
 mod tests;
 
 pub use attempt::{Attempt, AttemptEnd, CannotStart, CommandEnd, Start};
-pub use room::Fit;
+pub use fit::Fit;
 pub use rules::Skip;
 pub use settings::{ExtraFiles, OutputSettings};
 pub use staging::{is_attempts_name, mentions_attempts};

@@ -8,12 +8,12 @@
 //! - [`job`]: what is stored, and how jobs are found, listed and deleted.
 //! - [`session`]: one start or continuation of a job.
 //! - [`mod@join`]: `worker --job`, a further worker for a running job.
-//! - [`output`]: stdout, the job log and the summary.
+//! - [`reporting`]: stdout, the job log and the summary.
 
 pub mod job;
 mod join;
 mod line;
-mod output;
+mod reporting;
 mod session;
 
 pub use job::cleanup::delete::{delete_if_elsewhere, delete_queue};

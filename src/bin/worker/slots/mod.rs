@@ -5,7 +5,7 @@
 //! - `one_shot` starts a process per task, and `persistent` keeps one for many tasks;
 //! - `output_file` skips or commits the file of `--output`, and `transfer` does so for files that travel;
 //! - `slot` is the state that both use, and `ready` the queue from which they take their next task;
-//! - `process` spawns, signals and reaps processes, and `output` forwards what they write;
+//! - `process` spawns, signals and reaps processes, and `forwarding` forwards what they write;
 //! - a `delivered_task` goes in, and a `run_output` with an `exit_status` and a `moment` comes out through the `outbox`.
 
 mod command;
@@ -13,12 +13,12 @@ mod config;
 mod delivered_task;
 mod environment;
 mod exit_status;
+mod forwarding;
 mod lookup;
 mod moment;
 mod one_shot;
 mod open_files;
 mod outbox;
-mod output;
 mod output_file;
 mod persistent;
 mod process;
@@ -34,10 +34,10 @@ pub use config::{CommandConfig, EnvironmentConfig, Mode, Protocol, TimeLimits};
 pub use delivered_task::{DeliveredTask, FilesId};
 pub use environment::is_task_variable;
 pub use exit_status::{CannotRun, ExitStatus, FetchEnd, Outcome};
+pub use forwarding::{LogDir, OutputPlan};
 pub use lookup::{exported_function, find_program};
 pub use moment::Moment;
 pub use outbox::{Outbox, SlotMessage};
-pub use output::{LogDir, OutputPlan};
 pub use process::suspension::Suspension;
 pub use process::watchdog::run_if_watchdog;
 pub use run_output::{CommandOutput, Lines, OutputStream, RunOutput};

@@ -1,8 +1,8 @@
 //! Runs one process per task.
 
 use super::command::Paths;
+use super::forwarding::Capture;
 use super::outbox::SlotMessage;
-use super::output::Capture;
 use super::output_file;
 use super::process::child::{Child, PIPE_CAPACITY, SPAWN_TIME, Stdin};
 use super::process::deadline::Deadline;

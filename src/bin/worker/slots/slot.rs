@@ -1,7 +1,7 @@
 //! The state of a slot that its own thread uses, and the requests that the thread receives.
 
 use super::command::{Paths, TaskCommand};
-use super::output::{Capture, LogDir, OutputPlan};
+use super::forwarding::{Capture, LogDir, OutputPlan};
 use super::process::child::{Child, Stdin};
 use super::process::control::Control;
 use super::process::witness::{STOP_SIGNAL_LAG, Witness};

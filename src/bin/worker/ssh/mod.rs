@@ -13,7 +13,7 @@
 //!   open while commands may still run: in `abandoned` after a broken session, and in the `keeper` after
 //!   the launcher's end.
 //! - `renewal` extends a host's lease, in the time of their common `clock`.
-//! - `output` merges what the workers print, and adds up their totals.
+//! - `merged_output` merges what the workers print, and adds up their totals.
 //! - Under `worker run`, each worker's `uplink` sends its outcomes, and `outcomes` passes them to the ledger.
 //!
 //! **A silent host keeps its work, and no task runs twice at once.** A *lease* is the time for which a host may run
@@ -35,9 +35,9 @@ mod host_setup;
 mod install;
 mod keeper;
 mod launcher;
+mod merged_output;
 mod notice;
 mod outcomes;
-mod output;
 mod protocol;
 mod renewal;
 mod session;

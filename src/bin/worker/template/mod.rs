@@ -2,7 +2,7 @@
 //!
 //! `parse` finds the placeholders once, and `expand` fills them for each task with its `values`, which `fields` and
 //! `path` help to select. `line` compiles a shell command line, and `display` shows the result to users. `tag` fills
-//! the tag of printed output, and `output` the file name of `--output`. `shell`, `hints` and `unfilled` catch command
+//! the tag of printed output, and `output_name` the file name of `--output`. `shell`, `hints` and `unfilled` catch command
 //! lines that would not do what the user means, and `surprises` catches inputs that the command would misread.
 
 mod display;
@@ -10,7 +10,7 @@ mod expand;
 mod fields;
 mod hints;
 mod line;
-mod output;
+mod output_name;
 mod parse;
 mod path;
 mod shell;
@@ -24,7 +24,7 @@ pub use expand::Arguments;
 pub use hints::literal_placeholder_hints;
 pub use hints::log_dir_hint;
 pub use line::{Evaluation, Line};
-pub use output::{OUT_COLUMN, unreplaced_out_warning};
+pub use output_name::{OUT_COLUMN, unreplaced_out_warning};
 pub use parse::{OutputTemplate, Syntax};
 pub use shell::{ScriptMistake, is_shell, script_mistake};
 pub use surprises::Surprises;

@@ -2,7 +2,7 @@
 
 mod batch;
 mod flags;
-mod history;
+mod history_options;
 mod since;
 mod subcommands;
 

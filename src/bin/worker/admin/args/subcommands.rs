@@ -1,7 +1,7 @@
 //! The subcommands of `worker`.
 
 use super::batch::batch_id;
-use super::history::{HistoryCommand, PeriodArgs};
+use super::history_options::{HistoryCommand, PeriodArgs};
 use crate::admin::{
     AdminAction, CancelSyntax, CancelTarget, Consent, OnUnknown, Refresh, Selection, Steering,
     Terminator,

@@ -3,7 +3,7 @@
 use super::cause::Cause;
 use super::grouping::{CauseSummary, Group, Grouping};
 use crate::admin::config::Config;
-use crate::admin::history::{awaiting_retry, latest_failures};
+use crate::admin::history_view::{awaiting_retry, latest_failures};
 use crate::observe::{Observer, Snapshot};
 use crate::sink::Batches;
 use crate::terms::{self, TASK, Term};

@@ -1,7 +1,7 @@
 //! What `worker status --watch` remembers between updates, such as the workers that no longer reply.
 
-use crate::admin::history::Recorded;
-use crate::observe::history::LatestFailures;
+use crate::admin::history_view::Recorded;
+use crate::observe::history_reader::LatestFailures;
 use crate::observe::{Count, Snapshot};
 use crate::requests::{FailedAttempt, WorkerState, WorkerStatus};
 use std::collections::{HashMap, HashSet};

@@ -3,7 +3,7 @@
 use super::seen_workers::SeenWorkers;
 use super::view::View;
 use crate::admin::config::Config;
-use crate::admin::history::{Follower, Recorded};
+use crate::admin::history_view::{Follower, Recorded};
 use crate::admin::stats_poller::StatsPoller;
 use crate::completion::core::Outages;
 use crate::completion::display_snapshot;

@@ -144,7 +144,7 @@ fn an_unreadable_history_delays_the_verdict_only_so_long() {
     assert!((0..45).any(|_| script.round() == ["search", "end"]));
     assert_eq!(
         script.now - started,
-        crate::observe::history::SENDER_TIMEOUT
+        crate::observe::history_reader::SENDER_TIMEOUT
     );
 }
 

@@ -2,8 +2,8 @@
 
 use super::tasks::Held;
 use super::{TaskEvent, Worker};
+use crate::number_map::NumberMap;
 use crate::sink::Batches;
-use crate::table::Table;
 use std::ops::Range;
 use std::time::Duration;
 use work_queue::task::Task;
@@ -15,16 +15,16 @@ pub(super) struct FinishedInputs {
     /// The batch IDs under which the run has sent its lists of inputs; `None` in a worker that belongs to no
     /// `worker run`.
     batches: Option<Batches>,
-    positions: Table<bool>,
+    positions: NumberMap<bool>,
     /// Whether the input at each position failed in an earlier invocation of `worker run`, and is being run again.
-    failed_earlier: Table<bool>,
+    failed_earlier: NumberMap<bool>,
 }
 
 impl FinishedInputs {
     pub fn extend(&mut self, batches: Batches, positions: Vec<Range<u64>>) {
         // A new list sends the inputs again that were dropped or cancelled.
         if self.batches.as_ref().map(Batches::latest) != Some(batches.latest()) {
-            self.positions = Table::default();
+            self.positions = NumberMap::default();
         }
         self.batches = Some(batches);
 

@@ -8,7 +8,7 @@ use crate::consumer::counters::{Counters, Throughput};
 use crate::consumer::fleet::core::Notice;
 use crate::consumer::monitoring::Snapshot;
 use crate::consumer::reporter::Progress;
-use crate::observe::history::LatestFailures;
+use crate::observe::history_reader::LatestFailures;
 use crate::requests::{FailedAttempt, WorkerStatus};
 use crate::slots::{FilesId, RunOutput};
 use crate::stderr::describe_failure;

@@ -7,8 +7,8 @@ use crate::run::job::progress::added_workers::{AddedWorkers, Membership, Success
 use crate::run::job::progress::arrivals::{Arrival, Arrivals};
 use crate::run::job::store::Job;
 use crate::run::line::options::RunOptions;
-use crate::run::output::stdout;
-use crate::run::output::tally::Tally;
+use crate::run::reporting::stdout;
+use crate::run::reporting::tally::Tally;
 use crate::sink::{
     Halt, InputCheck, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome,
     Waker, WantedFiles,

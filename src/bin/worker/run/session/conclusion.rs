@@ -12,7 +12,7 @@ use crate::run::job::progress::other_workers::Others;
 use crate::run::job::record::transition::Transition;
 use crate::run::job::store::{Job, Lock};
 use crate::run::line::advice::WORDS_TIP;
-use crate::run::output::summary::Summary;
+use crate::run::reporting::summary::Summary;
 use std::time::Instant;
 use work_queue::base::{ExitCode, Fault, Kind};
 use work_queue::output::{Report, Verbosity};

@@ -35,7 +35,7 @@ use super::job::record::transition::Transition;
 use super::job::record::word::Word;
 use super::job::store::{Job, Lock};
 use super::line::call::CallOptions;
-use super::output::joblog::JobLog;
+use super::reporting::joblog::JobLog;
 use crate::admin::{self, ProgressDisplay};
 use crate::consumer::{JobEnd, WorkerArgs};
 use crate::observe::Leftovers;

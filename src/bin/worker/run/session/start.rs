@@ -22,7 +22,7 @@ use crate::run::line::dry_run::print_commands;
 use crate::run::line::name::Name;
 use crate::run::line::plan::Plan;
 use crate::run::line::request::RunRequest;
-use crate::run::output::joblog;
+use crate::run::reporting::joblog;
 use std::ffi::OsStr;
 use std::path::Path;
 use work_queue::amqp::Connection;

@@ -6,7 +6,7 @@ use super::program::{Exit, Program, Sink};
 use super::second_reply::SecondReplyDetector;
 use super::stall::StallDetector;
 use crate::slots::ExitStatus;
-use crate::slots::output::Capture;
+use crate::slots::forwarding::Capture;
 use crate::slots::process::deadline::Deadline;
 use crate::slots::slot::Slot;
 use rustix::event::PollFlags;

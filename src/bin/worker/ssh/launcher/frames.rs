@@ -4,7 +4,7 @@ use super::{Connection, Launcher};
 use crate::sink::HostFate;
 use crate::ssh::host_setup::HostSetup;
 use crate::ssh::keeper::Keeper;
-use crate::ssh::output::{Stream, Transcript};
+use crate::ssh::merged_output::{Stream, Transcript};
 use crate::ssh::protocol::{Frame, Packet, Predecessor};
 use crate::ssh::supervisor::{Event, Exit, Failure, Reason};
 use signal_hook::consts::SIGTERM;

@@ -19,9 +19,9 @@ use super::settings::TransferSettings;
 use super::traffic::Traffic;
 use super::tree::size_of_tree;
 use crate::disk::NoRoom;
+use crate::number_map::NumberMap;
 use crate::output_file::{OutputSettings, shown};
 use crate::sink::{ByteCounts, InputCheck};
-use crate::table::Table;
 use advice::Advice;
 use crossbeam_channel::Receiver;
 use dispatch::{Dispatch, SessionId};
@@ -53,7 +53,7 @@ pub struct Server {
     /// Signals that an input has left its host, and has made room there.
     on_departure: Condvar,
     /// Whether this call has made the output of the input at each position.
-    is_made: Mutex<Table<bool>>,
+    is_made: Mutex<NumberMap<bool>>,
     traffic: Arc<Traffic>,
     advice: Mutex<Advice>,
     threads: Mutex<Vec<JoinHandle<()>>>,

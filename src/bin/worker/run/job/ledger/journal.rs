@@ -7,8 +7,8 @@ use super::last_sync::LastSync;
 use super::reserve::{allocate, disable_copy_on_write};
 use super::syncer::{ResultFiles, Syncer};
 use super::{Entry, Ledger, digests, format, legacy};
+use crate::number_map::NumberMap;
 use crate::sink::Output;
-use crate::table::Table;
 use rangemap::RangeSet;
 use rustix::io::Errno;
 use std::fs::File;
@@ -38,7 +38,7 @@ pub struct Journal {
     limit: u64,
     /// Maps a task's position (its number in the job) to the file offset of the entry that stores its output. Each
     /// offset is stored plus one, so that zero can mean that the task has no such entry.
-    offsets: Table<u64>,
+    offsets: NumberMap<u64>,
     /// The total size in bytes of the task outputs in the file that have not been printed yet.
     held_bytes: u64,
     syncer: Syncer,
@@ -75,7 +75,7 @@ impl Journal {
         let file = Arc::new(open_file(directory, batch)?);
         let header = Checkpoint::read(&file);
 
-        let mut offsets = Table::default();
+        let mut offsets = NumberMap::default();
         let end = restore(&file, directory, ledger, |position, offset| {
             // Offsets are stored plus one, because zero means that there is no entry.
             offsets.set(position, offset + 1);
@@ -281,7 +281,7 @@ impl Journal {
     /// Rebuilds `offsets`, the table that locates the stored task outputs, by reading the file after it was rewritten.
     /// This is a separate pass to save memory: the rewrite still needs the old table, so both would exist at once.
     fn index(&mut self) -> io::Result<()> {
-        self.offsets = Table::default();
+        self.offsets = NumberMap::default();
         self.held_bytes = 0;
 
         let mut reader = BufReader::new(&*self.file);

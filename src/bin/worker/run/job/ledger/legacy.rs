@@ -9,8 +9,8 @@
 
 use super::format::read_text;
 use super::{Entry, MAX_RANGE};
+use crate::number_map::NumberMap;
 use crate::sink::Ending;
-use crate::table::Table;
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read, Seek as _, SeekFrom};
 use std::path::Path;
@@ -36,7 +36,7 @@ pub(super) fn read(
     batch: &str,
     mut restore: impl FnMut(&Entry, u64, &mut dyn Read) -> io::Result<()>,
 ) -> io::Result<()> {
-    let mut successes = Table::default();
+    let mut successes = NumberMap::default();
     if let Some(mut log) = open(&directory.join(SUCCESSES))? {
         while let Some(id) = read_text(&mut log)? {
             if let Some(position) = position_of_id(&id, batch) {
@@ -70,10 +70,10 @@ pub(super) fn read(
 }
 
 /// Returns the offset and the size of each output in `spool` that has not been printed, by input position.
-fn unprinted(spool: &mut BufReader<File>) -> io::Result<Table<(u64, u64)>> {
+fn unprinted(spool: &mut BufReader<File>) -> io::Result<NumberMap<(u64, u64)>> {
     let length = spool.get_ref().metadata()?.len();
 
-    let mut held = Table::default();
+    let mut held = NumberMap::default();
     while let Some(line) = read_text(spool)? {
         let offset = spool.stream_position()?;
         match parse(&line) {

@@ -34,8 +34,8 @@ pub use journal::Journal;
 pub use last_sync::LastSync;
 pub use syncer::{ResultFiles, Syncer};
 
+use crate::number_map::NumberMap;
 use crate::sink::Ending;
-use crate::table::Table;
 use std::ops::Range;
 use turns::Turns;
 
@@ -167,7 +167,7 @@ impl State {
 
 #[derive(Debug)]
 pub struct Ledger {
-    states: Table<State>,
+    states: NumberMap<State>,
     totals: Totals,
     /// The total number of the job's inputs, or `None` until its latest input list has been sent completely.
     length: Option<u64>,
@@ -187,7 +187,7 @@ pub struct Ledger {
 impl Ledger {
     pub fn new(order: Order) -> Self {
         Self {
-            states: Table::default(),
+            states: NumberMap::default(),
             totals: Totals::default(),
             length: None,
             order,

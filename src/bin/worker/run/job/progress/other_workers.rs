@@ -4,11 +4,11 @@
 use super::added_workers::AddedWorkers;
 use super::arrivals::{Arrivals, MissingFiles};
 use crate::admin;
+use crate::number_map::NumberMap;
 use crate::run::job::ledger::{Entry, Ledger};
 use crate::run::job::record::Record;
 use crate::run::job::store::Job;
 use crate::sink::Ending;
-use crate::table::Table;
 use std::collections::{BTreeSet, HashMap};
 use work_queue::base::{Fault, Kind, counted, refusal};
 use work_queue::history::{Attempt, Header, Outcome};
@@ -18,9 +18,9 @@ use work_queue::task::{MAX_POSITION_OF_ID, position_of_id};
 /// The task outcomes that other workers have recorded. If a task has several outcomes, a success wins.
 #[derive(Default)]
 pub struct Others {
-    inputs: Table<Option<Ending>>,
+    inputs: NumberMap<Option<Ending>>,
     /// For each input, whether a worker that has done it may have printed stdout for it.
-    printed: Table<bool>,
+    printed: NumberMap<bool>,
     added: HashMap<u128, Ending>,
     /// The hosts whose workers have passed an input to the command on stdin, although the job passes it as an argument.
     stdin_hosts: BTreeSet<String>,

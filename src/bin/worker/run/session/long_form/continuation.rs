@@ -16,7 +16,7 @@ use crate::run::job::progress::other_jobs::merge;
 use crate::run::job::record::End;
 use crate::run::job::store::{Job, Lock};
 use crate::run::line::dry_run::print_commands;
-use crate::run::output::joblog;
+use crate::run::reporting::joblog;
 use crate::run::session::feed::Content;
 use crate::run::session::later_list::LaterList;
 use crate::run::session::review::{Changes, Fingerprints, Repeats, Review};

@@ -1,15 +1,15 @@
 //! Decides, without I/O, on which host an input that has not started should run.
 //!
 //! The broker has already chosen a host, knowing nothing of sizes. This module corrects that choice by having the input
-//! requeued: `room` if the input does not fit there, and `pace` if another host would start it clearly sooner.
+//! requeued: `capacity` if the input does not fit there, and `pace` if another host would start it clearly sooner.
 
+mod capacity;
 mod pace;
-mod room;
 
 #[cfg(test)]
 mod tests;
 
-pub use room::Admission;
+pub use capacity::Admission;
 
 use crate::transfer::link::Speed;
 use crate::transfer::messages::HostStatus;

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-/// The number of values in a page, which is the unit in which a `Table` allocates memory.
+/// The number of values in a page, which is the unit in which a `NumberMap` allocates memory.
 const PAGE: u64 = 1024;
 
 /// Maps every number to a value, which is initially the default. Values are stored in pages, so consecutive numbers
 /// cost only the size of their values, and an isolated number costs one page.
 #[derive(Clone, Debug, Default)]
-pub struct Table<T>(BTreeMap<u64, Vec<T>>);
+pub struct NumberMap<T>(BTreeMap<u64, Vec<T>>);
 
-impl<T: Copy + Default + PartialEq> Table<T> {
+impl<T: Copy + Default + PartialEq> NumberMap<T> {
     pub fn get(&self, number: u64) -> T {
         let page = self.0.get(&(number / PAGE));
         page.map_or_else(T::default, |page| page[index(number)])
@@ -46,12 +46,12 @@ mod tests {
 
     #[test]
     fn values_are_found_across_pages() {
-        let mut table = Table::default();
+        let mut map = NumberMap::default();
         for number in [1, 1023, 1024, u64::MAX] {
-            assert_eq!(table.set(number, 7_u8), 0);
+            assert_eq!(map.set(number, 7_u8), 0);
         }
-        assert_eq!((table.set(1, 0), table.get(1), table.get(1024)), (7, 0, 7));
-        let found: Vec<_> = table.iter_from(2).map(|(number, _)| number).collect();
+        assert_eq!((map.set(1, 0), map.get(1), map.get(1024)), (7, 0, 7));
+        let found: Vec<_> = map.iter_from(2).map(|(number, _)| number).collect();
         assert_eq!(found, [1023, 1024, u64::MAX]);
     }
 }

@@ -1,7 +1,7 @@
 //! Records the outcomes of a running job in its ledger, for the workers and the thread that sends the inputs. `state`
-//! prints or stores each output as the ledger decides, and waits for `room` if a disk is full.
+//! prints or stores each output as the ledger decides, and waits for `full_disk` if a disk is full.
 
-mod room;
+mod full_disk;
 mod state;
 
 pub use state::SIGNAL_DELAY;
@@ -17,16 +17,16 @@ use crate::run::job::progress::other_workers::{Others, Successes};
 use crate::run::job::progress::restarts::Restarts;
 use crate::run::job::store::Job;
 use crate::run::line::call::CallOptions;
-use crate::run::output::failures::Failures;
-use crate::run::output::joblog::JobLog;
+use crate::run::reporting::failures::Failures;
+use crate::run::reporting::joblog::JobLog;
 
-use crate::run::output::summary::{Earlier, Observed};
+use crate::run::reporting::summary::{Earlier, Observed};
 use crate::sink::{
     Ending, Halt, InputCheck, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress,
     Receipt, TaskOutcome, Waker, WantedFiles,
 };
 use crossbeam_channel::{Receiver, Sender, unbounded};
-use room::Room;
+use full_disk::Room;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};

@@ -1,7 +1,7 @@
 //! Compares the outcomes in a job's history with the tasks that were sent, and finds where the history is incomplete.
 
 use super::{Accounts, WriterState};
-use crate::observe::history::gap::Gap;
+use crate::observe::history_reader::gap::Gap;
 use crate::requests::WorkerStatus;
 use std::collections::{HashMap, HashSet};
 use work_queue::history::{Batch, CutShort, Outcome, batch_of};

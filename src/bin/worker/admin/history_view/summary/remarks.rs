@@ -1,9 +1,9 @@
 //! The warnings and explanations that `worker history` prints below its tables.
 
-use crate::admin::history::balance::Balance;
-use crate::admin::history::runs::Run;
-use crate::admin::history::statistics::Statistics;
-use crate::admin::history::time;
+use crate::admin::history_view::balance::Balance;
+use crate::admin::history_view::runs::Run;
+use crate::admin::history_view::statistics::Statistics;
+use crate::admin::history_view::time;
 use anstyle::Style;
 use humantime::{format_rfc3339_millis, format_rfc3339_seconds};
 use std::cmp::Ordering;

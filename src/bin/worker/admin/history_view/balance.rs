@@ -1,6 +1,6 @@
 //! Compares the history with the queue, to find the tasks that are in neither.
 
-use crate::observe::history::{Accounts, Gap, Totals};
+use crate::observe::history_reader::{Accounts, Gap, Totals};
 use crate::observe::{Count, Snapshot};
 
 pub struct Balance {

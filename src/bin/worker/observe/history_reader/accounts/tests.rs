@@ -1,6 +1,6 @@
 use super::*;
 use crate::fuzz;
-use crate::observe::history::gap::Gap;
+use crate::observe::history_reader::gap::Gap;
 use proptest::prelude::*;
 use work_queue::history::{Batch, Buffer, VERSION, push_line};
 

@@ -1,7 +1,7 @@
 //! Reads the history incrementally, to give `worker status` the number of done tasks and the failures.
 
 use super::balance::Balance;
-use crate::observe::history::{Gap, LatestFailures, Reader, Scope};
+use crate::observe::history_reader::{Gap, LatestFailures, Reader, Scope};
 use crate::observe::{Count, Snapshot};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};

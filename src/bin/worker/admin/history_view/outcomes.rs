@@ -2,7 +2,7 @@
 
 use super::{Period, read};
 use crate::admin::config::Config;
-use crate::observe::history::{Reader, Scope};
+use crate::observe::history_reader::{Reader, Scope};
 use crate::sink::Batches;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

@@ -1,8 +1,8 @@
 //! The summary of `worker history` as a JSON event.
 
-use crate::admin::history::balance::Balance;
-use crate::admin::history::statistics::Statistics;
-use crate::admin::history::time;
+use crate::admin::history_view::balance::Balance;
+use crate::admin::history_view::statistics::Statistics;
+use crate::admin::history_view::time;
 use humantime::format_rfc3339_millis;
 use serde_json::json;
 use work_queue::output::Fields;

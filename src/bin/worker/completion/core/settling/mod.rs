@@ -8,7 +8,7 @@
 //! queue's count can be trusted (`amqp/count.rs`).
 
 use crate::observe::Observation;
-use crate::observe::history::SENDER_TIMEOUT;
+use crate::observe::history_reader::SENDER_TIMEOUT;
 use crate::requests::LostNode;
 use std::collections::BTreeMap;
 use std::ops::Range;

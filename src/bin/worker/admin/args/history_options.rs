@@ -3,7 +3,7 @@
 use super::batch::batch_id;
 use super::since::{Since, since};
 use crate::admin::{AdminAction, Filter, Period};
-use crate::observe::history::Scope;
+use crate::observe::history_reader::Scope;
 use clap::{Args, Subcommand};
 use std::ffi::OsString;
 

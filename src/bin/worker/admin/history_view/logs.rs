@@ -5,7 +5,7 @@ use super::{Period, read};
 use crate::admin::config::Config;
 use crate::admin::status::columns::{self, Column, compact};
 use crate::admin::status::{task_label, terminal_size};
-use crate::observe::history::Gap;
+use crate::observe::history_reader::Gap;
 use crate::requests::{RunningTask, WorkerStatus};
 use crate::stderr::visible_lines;
 use crate::terms::{TASK, Term};

@@ -25,7 +25,7 @@ use super::config::Config;
 use super::stats_poller::StatsPoller;
 use crate::completion::core::Outages;
 use crate::completion::display_snapshot;
-use crate::observe::history::{Gap, Reader, Scope};
+use crate::observe::history_reader::{Gap, Reader, Scope};
 use crate::observe::{Observer, Snapshot};
 use crate::requests::WorkerStatus;
 use crate::sink::Batches;
