@@ -44,6 +44,17 @@ const LONG_CONFIRM_TIMEOUT: u32 = 180_000;
 /// The file of Erlang expressions that the broker evaluates once it has started.
 pub(super) const TIMERS_FILE: &str = "timers.erl";
 
+/// The parts of [`TIMERS_FILE`]. Each part after the prelude starts one Erlang process.
+const TIMERS: [&str; 7] = [
+    include_str!("timers/prelude.erl"),
+    include_str!("timers/alarms.erl"),
+    include_str!("timers/sync.erl"),
+    include_str!("timers/lost_streams.erl"),
+    include_str!("timers/lost_leaders.erl"),
+    include_str!("timers/idle_stop.erl"),
+    include_str!("timers/confirm_timeout.erl"),
+];
+
 /// The files of Erlang expressions that the broker evaluates before it starts.
 pub(super) const HALTS_FILE: &str = "halts.erl";
 pub(super) const PRELOAD_FILE: &str = "preload.erl";
@@ -77,7 +88,7 @@ pub(super) fn write(
          ShortTimeout = {SHORT_CONFIRM_TIMEOUT}.\n\
          LongTimeout = {LONG_CONFIRM_TIMEOUT}.\n\n{}",
         idle_stop::DEFAULT.as_secs(),
-        include_str!("timers.erl")
+        TIMERS.join("\n")
     );
     directory.write(TIMERS_FILE, &timers)?;
     directory.write(HALTS_FILE, include_str!("halts.erl"))?;

@@ -6,8 +6,8 @@
 //! broker's limit on open files, and `damage` prevents and remedies data that the broker cannot open.
 //!
 //! During `worker run`, `watch` restarts the broker if it dies, and explains a lack of `resources`. Inside the broker,
-//! `timers.erl` syncs the queues and applies the `idle_stop` setting, and `halts.erl` ends a broker that has become
-//! useless. `watch`, `timers.erl` and the commands signal each other with `flags`.
+//! the `timers` sync the queues and apply the `idle_stop` setting, and `halts.erl` ends a broker that has become
+//! useless. `watch`, the timers and the commands signal each other with `flags`.
 
 mod address;
 mod configuration;

@@ -1,0 +1,6 @@
+% Gives a leader to each quorum queue that RabbitMQ has forgotten in the same way. 3.10 starts it anew, without an election.
+spawn(fun() ->
+    Servers = [amqqueue:get_pid(Queue) || Queue <- rabbit_amqqueue:list(), amqqueue:get_type(Queue) =:= rabbit_quorum_queue],
+    Second(),
+    [catch ra:trigger_election(Server) || {Name, _} = Server <- Servers, ra_leaderboard:lookup_leader(Name) =:= undefined]
+end).
