@@ -3,7 +3,7 @@
 use super::config::Config;
 use super::dead::describe_ages;
 use super::stats_poller::StatsPoller;
-use crate::completion::core::{Completion, ENDLESS_SENDER_HINT, OnUnknown, Role};
+use crate::completion::core::{ActiveSenders, Completion, OnUnknown, Role};
 use crate::completion::{Caller, await_verdict};
 use crate::observe::history_reader::{AwaitsUs, SENDER_TIMEOUT};
 use crate::observe::{Count, QueueStats, Snapshot};
@@ -117,10 +117,15 @@ impl Caller for Wait<'_> {
     const AWAITS_US: AwaitsUs = awaits_us;
 
     fn warn(&self, text: &str) {
-        // A barrier always waits a moment for its sender, and following the hint would break the barrier.
-        match text.strip_suffix(ENDLESS_SENDER_HINT) {
-            Some(reason) if !lock(&FED_PIPES).is_empty() => self.report.note(reason),
-            _ => self.report.warn(text),
+        self.report.warn(text);
+    }
+
+    fn warn_of_active_senders(&self, senders: &ActiveSenders) {
+        // A barrier always waits a moment for its sender, and following the warning's advice would break the barrier.
+        if lock(&FED_PIPES).is_empty() {
+            self.report.warn(&senders.warning());
+        } else {
+            self.report.note(&senders.description);
         }
     }
 

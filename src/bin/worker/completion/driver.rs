@@ -1,6 +1,6 @@
 //! Performs the I/O for the state machine `Completion`, until it has decided whether the job is finished.
 
-use super::core::{Answer, Completion, Outages, Question, Step};
+use super::core::{ActiveSenders, Answer, Completion, Outages, Question, Step};
 use crate::observe::history_reader::AwaitsUs;
 use crate::observe::{
     HOLD_NOTICE, JobQueues, MARKER_PREFIX, Observer, PauseState, Plan, Poller, QueueStats,
@@ -27,6 +27,8 @@ pub trait Caller {
     fn warn_of_silent_consumer(&self, text: &str) {
         self.warn(text);
     }
+
+    fn warn_of_active_senders(&self, senders: &ActiveSenders);
 
     /// Reports a lost connection or a failed attempt to connect.
     fn warn_of_connection(&self, text: &str);
@@ -84,6 +86,7 @@ pub fn await_verdict<C: Caller>(
             Step::Warn(text) => caller.warn(&text),
             Step::WarnAlways(text) => caller.warn_always(&text),
             Step::WarnOfSilentConsumer(text) => caller.warn_of_silent_consumer(&text),
+            Step::WarnOfActiveSenders(senders) => caller.warn_of_active_senders(&senders),
             // A failure to send is ignored. Workers that are not told that the job is finished elect another worker,
             // which finds that out again.
             Step::Notify(request) => drop(driver.observer.client().notify(&request)),

@@ -4,7 +4,7 @@
 use super::config::Config;
 use super::core::{Input, Occupation};
 use super::inbox::{Incoming, Outbox};
-use crate::completion::core::{Completion, ENDLESS_SENDER_HINT, Role};
+use crate::completion::core::{ActiveSenders, Completion, Role};
 use crate::completion::{Caller, await_verdict};
 use crate::observe::{JobQueues, QueueStats};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
@@ -88,10 +88,13 @@ impl Thread {
 
 impl Caller for Thread {
     fn warn(&self, text: &str) {
-        // Drop the warning that a sender of tasks is still running and may never end. It does not apply to
-        // `worker run`, which sends the tasks itself.
-        if !(self.belongs_to_run && text.ends_with(ENDLESS_SENDER_HINT)) {
-            self.outbox.warn(text.to_owned());
+        self.outbox.warn(text.to_owned());
+    }
+
+    fn warn_of_active_senders(&self, senders: &ActiveSenders) {
+        // The warning does not apply to `worker run`, which sends the tasks itself.
+        if !self.belongs_to_run {
+            self.outbox.warn(senders.warning());
         }
     }
 

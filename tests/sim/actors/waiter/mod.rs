@@ -165,6 +165,9 @@ impl Waiter {
                 Step::Warn(text) | Step::WarnOfSilentConsumer(text) => {
                     world.trace.note(world.now, || text);
                 }
+                Step::WarnOfActiveSenders(senders) => {
+                    world.trace.note(world.now, || senders.warning());
+                }
                 Step::WarnAlways(text) => {
                     self.has_warned_of_hold |= text.contains(HOLD_REASON);
                     world.trace.note(world.now, || text);

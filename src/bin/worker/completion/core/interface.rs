@@ -56,6 +56,8 @@ pub enum Step {
     /// Print this warning, which says that a consumer of the queue does not reply to status requests. This warning has
     /// a variant of its own because the caller may know which program the consumer belongs to.
     WarnOfSilentConsumer(String),
+    /// Print this warning, unless the caller knows that these senders will end.
+    WarnOfActiveSenders(ActiveSenders),
     /// Add a marker (a non-persistent message with a random number) to the queue that lists the delay queues. If the
     /// marker is still there after an outage, the broker has not restarted.
     Mark,
@@ -87,4 +89,21 @@ pub enum Answer {
     Snapshot(Box<Snapshot>),
     /// The workers that have replied to a `Question::Announce`. Only workers that have tasks reply to it.
     Busy(Vec<WorkerStatus>),
+}
+
+/// The reason why a job is not finished while a `new_task` is still sending tasks.
+#[derive(Debug)]
+pub struct ActiveSenders {
+    pub description: String,
+}
+
+impl ActiveSenders {
+    /// Returns the description, with advice for a sender that never ends.
+    pub fn warning(&self) -> String {
+        format!(
+            "{}; if its input never ends, run that new_task without a history, \
+             or use `worker wait --ignore-unknown`",
+            self.description
+        )
+    }
 }

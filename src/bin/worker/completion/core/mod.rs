@@ -36,11 +36,10 @@ mod settling;
 mod visibility;
 mod warnings;
 
-pub use interface::{Answer, Question, Role, Step};
+pub use interface::{ActiveSenders, Answer, Question, Role, Step};
 pub use outages::Outages;
 pub use pace::{SMALL_FLEET, WATCH_INTERVAL};
 pub use settling::OnUnknown;
-pub use warnings::ENDLESS_SENDER_HINT;
 
 use crate::observe::{Disruption, Observation, Plan, REPLY_TIMEOUT, Scope, Snapshot, Workers};
 use crate::requests::WorkerRequest;

@@ -49,6 +49,7 @@ impl Script {
                 Step::Warn(text) | Step::WarnAlways(text) | Step::WarnOfSilentConsumer(text) => {
                     names.push(text);
                 }
+                Step::WarnOfActiveSenders(senders) => names.push(senders.warning()),
                 Step::Mark => names.push("mark".to_owned()),
                 Step::Notify(_) => names.push("verdict".to_owned()),
                 Step::NoteHold(_) => names.push("notice".to_owned()),

@@ -1,6 +1,6 @@
 //! Explains to the user why the job is not finished.
 
-use super::{OnUnknown, Role, Step};
+use super::{ActiveSenders, OnUnknown, Role, Step};
 use crate::observe::{HOLD_REASON, Observation, Senders, Snapshot};
 use std::collections::BTreeSet;
 use std::mem::replace;
@@ -10,10 +10,6 @@ const HINT: &str = " (see --management and --ignore-unknown)";
 
 const AWAITS_NODE: &str = "waiting a minute or two for hidden tasks to reappear, \
     and then counting only the visible tasks";
-
-/// The advice that is appended to the warning that the job is not finished because a `new_task` is still sending tasks.
-pub const ENDLESS_SENDER_HINT: &str = "; if its input never ends, run that new_task without a history, \
-     or use `worker wait --ignore-unknown`";
 
 /// Remembers which warnings about an unfinished job have been printed, so that each is printed only once. They are
 /// forgotten when a check of the job yields no warnings at all. Remembering only the previous check would not suffice,
@@ -45,7 +41,14 @@ impl Warnings {
 
         let mut steps = Vec::new();
         for text in current.general {
-            if self.printed.insert(text.clone()) {
+            if !self.printed.insert(text.clone()) {
+                continue;
+            }
+            if current.active_senders.as_ref() == Some(&text) {
+                steps.push(Step::WarnOfActiveSenders(ActiveSenders {
+                    description: text,
+                }));
+            } else {
                 steps.push(warning_step(text, role.on_unknown()));
             }
         }
@@ -131,6 +134,8 @@ fn warning_step(text: String, on_unknown: OnUnknown) -> Step {
 /// The warnings for one snapshot.
 struct Texts {
     general: Vec<String>,
+    /// The warning in `general` that describes the senders that are still sending.
+    active_senders: Option<String>,
     /// The warnings about consumers that do not reply.
     silent_consumers: Vec<String>,
 }
@@ -140,9 +145,11 @@ impl Texts {
     fn of(queue: &QueueName, snapshot: &Snapshot, role: &Role) -> Self {
         let seen = snapshot.observation();
         let mut general = snapshot.obstacles(queue);
-        if seen.has_senders {
-            append_sender_hint(&mut general, &snapshot.senders);
-        }
+        let active_senders = if seen.has_senders {
+            snapshot.senders.describe()
+        } else {
+            None
+        };
 
         let may_miss_tasks = seen.has_blind_spot()
             || seen.has_unknown_count
@@ -158,22 +165,13 @@ impl Texts {
 
         Self {
             general,
+            active_senders,
             silent_consumers,
         }
     }
 
     fn is_empty(&self) -> bool {
         self.general.is_empty() && self.silent_consumers.is_empty()
-    }
-}
-
-/// Appends [`ENDLESS_SENDER_HINT`] to the warning that describes the active `senders`.
-fn append_sender_hint(warnings: &mut [String], senders: &Senders) {
-    let Some(description) = senders.describe() else {
-        return;
-    };
-    if let Some(warning) = warnings.iter_mut().find(|warning| **warning == description) {
-        warning.push_str(ENDLESS_SENDER_HINT);
     }
 }
 
