@@ -3,7 +3,7 @@
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
 use std::ops::RangeInclusive;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The error message for a malformed duration.
 const SYNTAX_HINT: &str = "write it as `90` (seconds), `1.5s`, `10m`, `1h 30m` or `500ms`";
@@ -121,6 +121,12 @@ pub fn jittered(delay: Duration) -> Duration {
 fn random_fraction() -> f64 {
     let bits = RandomState::new().hash_one(0_u8);
     (bits >> 11) as f64 / (1_u64 << 53) as f64
+}
+
+/// Returns the milliseconds since 1970.
+pub fn now_ms() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    milliseconds(now.unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -5,15 +5,12 @@
 //! arguments travel in the environment variable [`CONCEALED`], which a worker does not pass to its
 //! commands and which, on Linux, other processes cannot read.
 
+use crate::base::{CONCEALED, disable_process_inspection};
 use std::collections::BTreeMap;
 use std::env;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 use std::process::{self, Command};
-
-/// The environment variable that carries the original arguments when the process re-executes itself to hide their
-/// passwords from `ps`.
-pub const CONCEALED: &str = "WORK_QUEUE_CONCEALED";
 
 /// RabbitMQ's default credentials, which are not masked in the process's arguments. They are public, so hiding them is
 /// not worth the millisecond that re-executing the process takes.
@@ -39,15 +36,6 @@ pub fn read_and_hide_passwords() -> Vec<OsString> {
 
     reexec_masked(&masked);
     masked
-}
-
-/// Prevents other processes of the same user, especially a worker's commands, from reading passwords in this process's
-/// memory and environment. It does so by marking the process as not dumpable. The commands themselves remain
-/// inspectable, because `exec` resets that mark.
-pub fn disable_process_inspection() {
-    #[cfg(target_os = "linux")]
-    // The call cannot fail with these arguments, and nothing depends on its result.
-    let _ = rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable);
 }
 
 /// Re-executes the process with the passwords in its arguments masked, if there are any. If that fails, the process

@@ -14,10 +14,10 @@ mod parse;
 mod queue_type;
 mod tab_completion;
 
-pub use arguments::{CONCEALED, disable_process_inspection, without_password};
+pub use crate::base::{CONCEALED, disable_process_inspection, positive};
+pub use arguments::without_password;
 pub use artifact::Generate;
 pub use common::Common;
-pub use common::positive;
 pub use definition::CommandLine;
 pub use given::{GivenOption, parse_options};
 

@@ -1,6 +1,7 @@
 //! Buffers the history records that have not been sent to the broker yet, in bounded memory.
 
-use super::record::{Attempt, Batch, Header, now_ms, push_line};
+use super::record::{Attempt, Batch, Header, push_line};
+use crate::base::now_ms;
 use std::collections::VecDeque;
 
 /// The size in bytes at which a message of history records counts as full. A full message holds about 1,500 records, so

@@ -13,12 +13,13 @@ mod pipe;
 mod record;
 mod writer;
 
+pub use crate::base::now_ms;
 pub use buffer::Buffer;
 pub use cut_short::CutShort;
 pub use pipe::{
     announce_barrier, announce_start, fed_pipe, feeds_starting_sender, has_barrier, pipe_name,
 };
 pub use record::{
-    Attempt, Batch, Header, Outcome, RecordedBody, VERSION, batch_of, body_start, now_ms, push_line,
+    Attempt, Batch, Header, Outcome, RecordedBody, VERSION, batch_of, body_start, push_line,
 };
 pub use writer::{Origin, Writer};

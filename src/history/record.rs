@@ -4,13 +4,11 @@
 //! The stream's content is untrusted, because anyone who may send tasks can write to it. Decoding therefore limits the
 //! length of each line and the size of the numbers.
 
-use crate::base::milliseconds;
 use crate::task::{Task, headers};
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
-use std::time::{SystemTime, UNIX_EPOCH};
 use uuid::Uuid;
 
 pub const VERSION: u32 = 1;
@@ -358,12 +356,6 @@ fn short_digest(body: &[u8]) -> String {
     let bytes = digest(&SHA256, body);
     let first = bytes.as_ref().first_chunk().copied().unwrap_or_default();
     format!("{:016x}", u64::from_be_bytes(first))
-}
-
-/// Returns the milliseconds since 1970.
-pub fn now_ms() -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    milliseconds(now.unwrap_or_default())
 }
 
 /// Hashes the parts of `task` that stay the same in all its retries and replays.

@@ -4,8 +4,8 @@
 use super::counts::SendCounts;
 use super::input::Pending;
 use crate::amqp::connector::Connector;
-use crate::base::{Fault, signal_flag};
-use crate::history::{Batch, CutShort, Origin, Writer, now_ms};
+use crate::base::{Fault, now_ms, signal_flag};
+use crate::history::{Batch, CutShort, Origin, Writer};
 use crate::queues::{IndexWriter, WorkQueue};
 use std::fs::File;
 use std::process;

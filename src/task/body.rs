@@ -1,9 +1,9 @@
 //! Copies a task's body into the headers of its result, so that a process that collects results can show the body even
 //! if it did not send the task.
 
-use super::display::truncated_line;
 use super::message::Task;
 use crate::amqp::Properties;
+use crate::base::truncated_line;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 

@@ -1,8 +1,8 @@
 //! A task, and what its properties say about its origin.
 
-use super::display::line;
 use super::position::{MAX_POSITION_OF_ID, position_of_uuid};
 use crate::amqp::{Delivery, Properties};
+use crate::base::line;
 use bytes::Bytes;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use uuid::Uuid;

@@ -3,11 +3,10 @@
 use crate::sim::run::{Record, Report, run};
 use crate::sim::sabotage::Sabotage;
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::{fmt, thread};
 
 /// When a simulation stops.
 #[derive(Clone, Copy, Debug)]

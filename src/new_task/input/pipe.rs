@@ -3,8 +3,8 @@
 //! In `{ stage1; worker wait; stage2; } | new_task -f -`, `wait` cannot wait for the end of the sender's input. It
 //! waits instead until the sender has found the pipe empty, at a time after `wait` began, and has sent all that it read.
 
-use crate::base::{lock, milliseconds};
-use crate::history::{announce_start, has_barrier, now_ms};
+use crate::base::{lock, milliseconds, now_ms};
+use crate::history::{announce_start, has_barrier};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use std::fs::File;

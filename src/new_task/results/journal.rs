@@ -8,10 +8,9 @@ use crate::amqp::{
 };
 use crate::base::{Fault, Kind, escape, is_interrupted};
 use crate::queues::{
-    Auxiliary, Declare, DeclareMode, DeclareRequest, IndexWriter, KnownQueue, QueueType,
-    ResultsQueue, WorkQueue, inspect, lock,
+    Auxiliary, Declare, DeclareMode, DeclareRequest, IndexWriter, KnownQueue, NEW_QUEUE_SYNC_TIME,
+    QueueType, ResultsQueue, WorkQueue, inspect, inspect_briefly, lock,
 };
-use crate::queues::{NEW_QUEUE_SYNC_TIME, inspect_briefly};
 use crossbeam_channel::never;
 use std::thread;
 use std::time::Duration;

@@ -1,10 +1,9 @@
 //! A durable queue: ready messages, consumers and requeueing.
 
-use super::Series;
 use super::declaration::{Arguments, Kind};
 use super::message::{Expiry, Message};
 use super::method::{ChannelId, ConnectionId, ConsumerTag, Settle};
-use super::{Random, Time};
+use super::{Random, Series, Time};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 

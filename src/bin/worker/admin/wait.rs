@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
-use work_queue::base::{Fault, Kind, counted, lock};
-use work_queue::history::{Batch, announce_barrier, fed_pipe, feeds_starting_sender, now_ms};
+use work_queue::base::{Fault, Kind, counted, lock, now_ms};
+use work_queue::history::{Batch, announce_barrier, fed_pipe, feeds_starting_sender};
 use work_queue::output::Report;
 
 /// How often a barrier checks whether its sender is still starting.

@@ -4,8 +4,7 @@ use super::names::{DATA_DIRECTORY, STATE_FILE};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
-use work_queue::base::{Fault, Kind, quoted};
-use work_queue::history::now_ms;
+use work_queue::base::{Fault, Kind, now_ms, quoted};
 
 const CONSEQUENCES: &str = "Moving the data loses the tasks of `new_task`, dead letters, results and histories. Jobs \
     remember their finished inputs; to continue a job, run the command line that `worker jobs` prints for it. That \

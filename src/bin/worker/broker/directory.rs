@@ -6,11 +6,10 @@ use super::ownership::check_state_owner;
 use super::state::{State, cannot_use, load};
 use rustix::fs::{FlockOperation, flock};
 use std::fs::{self, DirBuilder, File, Permissions};
-use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 use work_queue::base::{Fault, replace_file, try_lock};
 use work_queue::output::Report;
 

@@ -11,10 +11,8 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
-use std::fmt;
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fmt, fs, io};
 use work_queue::base::{Fault, Kind};
 
 /// The name of the only account on the private broker.

@@ -5,13 +5,13 @@ use super::core::{
     Ack, DeliveredTask, Disposition, Event, ExitStatus, Outcome as RunOutcome, TaskEvent,
 };
 use super::inbox::Outbox;
-use crate::sink::Batches;
 use crate::slots::{FilesId, RunOutput};
 use crate::stderr::{last_bytes, shorten, visible_lines};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use work_queue::base::{Fault, milliseconds};
-use work_queue::history::{Attempt, Origin, Outcome, Writer, now_ms};
+use work_queue::base::{Fault, milliseconds, now_ms};
+use work_queue::history::{Attempt, Origin, Outcome, Writer};
+use work_queue::task::Batches;
 
 /// The maximum number of bytes from the end of stderr that the history record of a failed attempt holds. `STDERR_BYTES`
 /// is the limit for a successful attempt.

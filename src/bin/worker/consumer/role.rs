@@ -1,8 +1,7 @@
 //! For whom a worker works, and where. The tutorial's worker is plain and on this machine, so its reader can skip all
 //! code that asks for another role.
 
-use crate::sink::OutcomeSink;
-use crate::ssh::Hosted;
+use crate::sink::{Hosted, OutcomeSink};
 
 #[derive(Clone)]
 pub struct Role {

@@ -6,10 +6,9 @@ use super::lookup::find_program;
 use super::process::spawn::{Stdio, in_directory, spawn};
 use super::shell::Shell;
 use crate::output_file::OutputSettings;
-use crate::sink::Tag;
 use crate::slots::{CannotRun, DeliveredTask, ExitStatus};
 use crate::template::{
-    Arguments, Input, Invocation, Line, Surprises, Suspects, Syntax, TagTemplate, Unfilled,
+    Arguments, Input, Invocation, Line, Surprises, Suspects, Syntax, Tag, TagTemplate, Unfilled,
     log_dir_hint,
 };
 use crate::transfer::Client;

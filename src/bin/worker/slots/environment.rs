@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::ffi::{CString, OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
-use work_queue::cli::CONCEALED;
+use work_queue::base::CONCEALED;
 use work_queue::output::marked::{MARK_VARIABLE, NOTICES_VARIABLE};
 use work_queue::task::{TRACE_CONTEXT, headers, is_valid_trace_value};
 

@@ -3,12 +3,11 @@
 use super::command::Paths;
 use super::forwarding::Capture;
 use super::outbox::SlotMessage;
-use super::output_file;
 use super::process::child::{Child, PIPE_CAPACITY, SPAWN_TIME, Stdin};
 use super::process::deadline::Deadline;
 use super::process::session;
 use super::slot::{Slot, SlotRequest};
-use super::transfer;
+use super::{output_file, transfer};
 use crate::slots::run_output::RunOutput;
 use crate::slots::{CannotRun, DeliveredTask, ExitStatus, Outcome};
 use crate::template::Unfilled;

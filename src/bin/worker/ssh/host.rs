@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::num::NonZeroU16;
 use std::str::FromStr;
-use work_queue::cli::positive;
+use work_queue::base::positive;
 
 /// The maximum number of hosts that a range such as `node[1-9]` may name. Each host needs its own `ssh` process.
 const MAX_HOSTS: usize = 10_000;

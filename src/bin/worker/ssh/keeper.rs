@@ -13,7 +13,6 @@ use rustix::net::{
     SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
 };
 use rustix::process::{Pid, test_kill_process};
-use std::fs;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::net::TcpStream;
@@ -21,8 +20,8 @@ use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::process::Stdio;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -69,7 +68,7 @@ impl Keeper {
         command
             .process_group(0)
             .env_remove("AMQP_URL")
-            .env_remove(work_queue::cli::CONCEALED);
+            .env_remove(work_queue::base::CONCEALED);
         command
             .stdin(OwnedFd::from(stdin))
             .stdout(Stdio::null())

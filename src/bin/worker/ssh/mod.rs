@@ -47,7 +47,7 @@ mod uplink;
 
 pub use agent::serve_launcher;
 pub use args::{HOST_LIST_TIP, RemoteArgs, workdir};
-pub use host_setup::{Hosted, LaunchConfig};
+pub use host_setup::LaunchConfig;
 pub use keeper::keep_connections;
 pub use launcher::run;
 pub use supervisor::SupervisorSettings;

@@ -324,7 +324,7 @@ impl Link {
         // Give the process its own group. In the terminal's process group, Ctrl+C would terminate it and close the
         // connection.
         command.process_group(0).env_remove("AMQP_URL");
-        command.env_remove(work_queue::cli::CONCEALED);
+        command.env_remove(work_queue::base::CONCEALED);
         command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

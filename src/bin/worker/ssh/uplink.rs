@@ -1,11 +1,10 @@
 //! Reports the task outcomes of a worker that `worker run -S` has started on a host. The worker writes the outcomes to
 //! its stdout. Messages in the other direction, from `worker run`, arrive as JSON lines on an inherited pipe.
 
-use super::host_setup::Hosted;
 use crate::sink::{
-    InputCheck, JobSettings, Live, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome,
-    Waker,
+    Hosted, JobSettings, Live, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
 };
+use crate::transfer::InputCheck;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;

@@ -5,8 +5,7 @@ use super::line::{Line, quoted_value};
 use super::parse::{Segment, Syntax};
 use super::values::{Input, Values, columns};
 use std::ffi::{CString, OsString};
-use work_queue::base::quoted;
-use work_queue::task::line;
+use work_queue::base::{line, quoted};
 
 const HAS_NUL: &str = "the body contains a NUL byte, so it cannot replace {} in an argument";
 

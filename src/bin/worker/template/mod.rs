@@ -21,14 +21,13 @@ mod values;
 
 pub use display::CommandDisplay;
 pub use expand::Arguments;
-pub use hints::literal_placeholder_hints;
-pub use hints::log_dir_hint;
+pub use hints::{literal_placeholder_hints, log_dir_hint};
 pub use line::{Evaluation, Line};
 pub use output_name::{OUT_COLUMN, unreplaced_out_warning};
 pub use parse::{OutputTemplate, Syntax};
 pub use shell::{ScriptMistake, is_shell, script_mistake};
 pub use surprises::Surprises;
-pub use tag::TagTemplate;
+pub use tag::{Tag, TagTemplate};
 pub use unfilled::{Invocation, Suspects, Unfilled};
 pub use values::Input;
 

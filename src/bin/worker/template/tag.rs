@@ -1,8 +1,8 @@
 //! The tag before each line of a task's output, for `worker run --tag`.
 
 use super::{Arguments, Input, Syntax};
-use crate::sink::Tag;
-use work_queue::task::line;
+use serde::{Deserialize, Serialize};
+use work_queue::base::line;
 
 pub struct TagTemplate(Option<Arguments>);
 
@@ -61,4 +61,12 @@ fn plain_lists(count: usize) -> Syntax {
 
 fn unescaped(text: &str) -> String {
     text.replace("\\t", "\t").replace("\\033", "\x1b")
+}
+
+/// The prefix that is printed before each line of a task's output (`--tag`).
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub enum Tag {
+    Input,
+    /// A text whose placeholders are filled from the task's input.
+    Template(String),
 }

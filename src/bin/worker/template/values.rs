@@ -9,8 +9,7 @@ use std::cell::OnceCell;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
-use work_queue::base::escape;
-use work_queue::task::split_values;
+use work_queue::base::{escape, split_values};
 
 const NO_NUMBER: &str = "the task does not say its number, for {#}";
 

@@ -15,6 +15,7 @@
 
 mod error;
 mod host;
+mod job;
 mod link;
 mod messages;
 mod missing;
@@ -31,6 +32,7 @@ pub use error::TransferError;
 pub use host::{
     Client, FILES_VARIABLE, Fetched, Load, Parcel, Returned, Scratch, describe_full_disk,
 };
+pub use job::{ByteCounts, InputCheck, JobList, ListedInput, Listing};
 pub use link::{FilePacket, MustStop};
 pub use missing::Complaints;
 pub use settings::{OutputUse, TransferSettings};

@@ -1,6 +1,6 @@
 //! Counts the bytes of the files that travel, for the progress display and the summary.
 
-use crate::sink::ByteCounts;
+use crate::transfer::job::ByteCounts;
 use indicatif::DecimalBytes;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};

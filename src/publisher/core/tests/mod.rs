@@ -10,8 +10,9 @@ mod withdrawing;
 
 use super::*;
 use crate::amqp::{Confirm, PublishEvent};
-use crate::queues::NEW_QUEUE_SYNC_TIME;
-use crate::queues::{Declare, DeclareMode, QueueType, Thoroughness, WorkQueue};
+use crate::queues::{
+    Declare, DeclareMode, NEW_QUEUE_SYNC_TIME, QueueType, Thoroughness, WorkQueue,
+};
 use crate::task::Task;
 use fixtures::{
     DELAY_1S, closed, config, connection_closed, dead, lost, missing, quorum_mismatch, reply,

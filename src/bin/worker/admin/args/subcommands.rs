@@ -10,7 +10,7 @@ use crate::requests::Target;
 use clap::{Args, Subcommand, ValueHint};
 use std::ffi::OsString;
 use std::num::NonZeroU16;
-use work_queue::cli::positive;
+use work_queue::base::positive;
 use work_queue::task::ShortString;
 
 #[derive(Clone, Debug, Subcommand)]

@@ -6,12 +6,11 @@ use super::pending::note_pending_retries;
 use super::session::Session;
 use super::summary::note_total;
 use crate::admin::config::Config;
-use crate::admin::status::columns::without_middle;
 use crate::admin::status::terminal_size;
 use crate::stderr::visible_lines;
 use serde_json::json;
 use work_queue::base::{Fault, counted, escape};
-use work_queue::output::Report;
+use work_queue::output::{Report, without_middle};
 use work_queue::task::{Task, headers};
 
 /// The number of lines of stderr that are shown per dead letter when several are listed on a terminal.

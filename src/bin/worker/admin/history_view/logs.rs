@@ -14,8 +14,8 @@ use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::time::Duration;
-use work_queue::base::{Fault, Kind, counted, escape, interruptible};
-use work_queue::history::{Attempt, Header, Outcome, RecordedBody, now_ms};
+use work_queue::base::{Fault, Kind, counted, escape, interruptible, now_ms};
+use work_queue::history::{Attempt, Header, Outcome, RecordedBody};
 use work_queue::output::{Fields, Report, stdout_fault};
 use work_queue::task::line;
 

@@ -28,7 +28,6 @@ use crate::completion::display_snapshot;
 use crate::observe::history_reader::{Gap, Reader, Scope};
 use crate::observe::{Observer, Snapshot};
 use crate::requests::WorkerStatus;
-use crate::sink::Batches;
 use balance::Balance;
 use std::cell::RefCell;
 use std::ops::ControlFlow;
@@ -38,6 +37,7 @@ use work_queue::amqp::connector::RetryFor;
 use work_queue::base::{Fault, Kind, refusal};
 use work_queue::history::{Attempt, Header};
 use work_queue::output::Report;
+use work_queue::task::Batches;
 
 /// How long to wait for history records that running workers have not written yet. The history is
 /// read again every `CATCH_UP_INTERVAL`.

@@ -1,9 +1,10 @@
 //! Aligns text in columns that fit a terminal.
 
-use console::{Alignment, measure_text_width, pad_str, truncate_str};
+use console::{Alignment, measure_text_width, pad_str};
 use std::time::Duration;
 use unicode_width::UnicodeWidthChar as _;
 use work_queue::base::escape;
+use work_queue::output::{without_end, without_middle};
 
 const GAP: &str = "  ";
 
@@ -92,30 +93,6 @@ pub fn wrap(text: &str, width: usize) -> Vec<String> {
 
     lines.push(line);
     lines
-}
-
-/// Shortens `text`, which may contain ANSI styles, to `width` columns by replacing its end with `…`.
-pub fn without_end(text: &str, width: usize) -> String {
-    if measure_text_width(text) <= width {
-        return text.to_owned();
-    }
-    truncate_str(text, width.max(1), "…").into_owned()
-}
-
-/// Shortens `text` to `width` columns by cutting out its middle. Most of the remaining text is from the end.
-pub fn without_middle(text: &str, width: usize) -> String {
-    if measure_text_width(text) <= width {
-        return text.to_owned();
-    }
-
-    let head = without_end(text, width / 4);
-    let mut used = measure_text_width(&head);
-    let tail = text.char_indices().rev().take_while(|(_, c)| {
-        used += c.width().unwrap_or(0);
-        used <= width
-    });
-    let start = tail.last().map_or(text.len(), |(at, _)| at);
-    head + &text[start..]
 }
 
 /// Formats `duration` in its two largest units, such as `5m02s`.

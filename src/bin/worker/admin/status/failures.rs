@@ -1,13 +1,14 @@
 //! Shows the failed attempts in `worker status`. A task's retry waits behind all other tasks, so without these lines a
 //! failure would become visible, as a dead letter, only at the end of a long job.
 
-use super::columns::{compact, without_middle};
+use super::columns::compact;
 use super::task_table::task_label;
 use super::view::View;
 use crate::observe::Count;
 use crate::requests::FailedAttempt;
 use std::time::Duration;
 use work_queue::base::escape;
+use work_queue::output::without_middle;
 
 /// Returns a line with the number of failed attempts, and two lines for each of the latest `max_errors` failures.
 /// Returns no lines if no failure is known.

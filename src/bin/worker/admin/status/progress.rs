@@ -1,6 +1,6 @@
 //! The progress bar of `worker run` and `worker -S`, with the figures of `worker status --watch`.
 
-use super::columns::{TABLE_OVERHEAD, compact, without_end, without_middle};
+use super::columns::{TABLE_OVERHEAD, compact};
 use super::layout::Layout;
 use super::screen::bar;
 use super::task_table::task_label;
@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use work_queue::amqp::connector::RetryFor;
 use work_queue::base::{InterruptHandle, interrupt_handle, spawn};
 use work_queue::output::progress::JobBar;
-use work_queue::output::{Report, Verbosity};
+use work_queue::output::{Report, Verbosity, without_end, without_middle};
 use work_queue::task::line;
 
 /// The delay before the progress bar is first drawn. Earlier figures would be meaningless, because

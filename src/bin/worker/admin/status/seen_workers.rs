@@ -6,7 +6,7 @@ use crate::observe::{Count, Snapshot};
 use crate::requests::{FailedAttempt, WorkerState, WorkerStatus};
 use std::collections::{HashMap, HashSet};
 use std::time::Instant;
-use work_queue::history::now_ms;
+use work_queue::base::now_ms;
 
 /// A worker's latest reply.
 pub struct LastReply {

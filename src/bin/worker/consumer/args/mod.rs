@@ -6,7 +6,9 @@ mod job;
 mod work;
 
 use crate::observe::JobQueues;
-use crate::ssh::{self as remote, Hosted, RemoteArgs};
+use crate::sink::Hosted;
+use crate::ssh as remote;
+use crate::ssh::RemoteArgs;
 use clap::Args;
 pub use command::CommandArgs;
 pub use work::WorkArgs;

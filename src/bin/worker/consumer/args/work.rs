@@ -8,8 +8,9 @@ use crate::consumer::core::{
 use crate::consumer::host::{HostLimits, MinMemory, concurrency, max_load, min_memory};
 use crate::consumer::monitoring::ListenAddress;
 use crate::consumer::role::Role;
+use crate::sink::Hosted;
 use crate::slots::TaskCommand;
-use crate::ssh::{self as remote, Hosted};
+use crate::ssh as remote;
 use clap::builder::PossibleValue;
 use clap::{Args, ValueEnum};
 use std::hash::{BuildHasher as _, RandomState};
@@ -17,8 +18,8 @@ use std::num::{NonZeroU16, NonZeroU64};
 use std::time::{Duration, UNIX_EPOCH};
 use work_queue::amqp::Prefetch;
 use work_queue::amqp::connector::{Connector, RetryFor};
-use work_queue::base::{Fault, Kind, duration, milliseconds};
-use work_queue::cli::{Common, positive};
+use work_queue::base::{Fault, Kind, duration, milliseconds, positive};
+use work_queue::cli::Common;
 use work_queue::queues::{QueueName, ReplyPolicy};
 
 #[derive(Args, Debug)]

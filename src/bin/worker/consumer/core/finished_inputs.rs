@@ -3,10 +3,9 @@
 use super::tasks::Held;
 use super::{TaskEvent, Worker};
 use crate::number_map::NumberMap;
-use crate::sink::Batches;
 use std::ops::Range;
 use std::time::Duration;
-use work_queue::task::Task;
+use work_queue::task::{Batches, Task};
 
 /// The inputs of a `worker run` that are finished: those whose outcome `worker run` has recorded, and those that this
 /// worker has finished and is about to report.

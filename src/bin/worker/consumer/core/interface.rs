@@ -2,7 +2,7 @@
 
 use super::policy::Disposition;
 use crate::requests::{Distance, TerminatedTask, WorkerStatus};
-use crate::sink::{Batches, Halt, OutputRemark};
+use crate::sink::{Halt, OutputRemark};
 use crate::slots::{CannotRun, DeliveredTask, ExitStatus, FetchEnd, FilesId, Outcome, StopSignal};
 use std::num::NonZeroU16;
 use std::ops::Range;
@@ -12,7 +12,7 @@ use work_queue::amqp::AckToken;
 use work_queue::base::Fault;
 use work_queue::publisher::core::Message;
 use work_queue::queues::Cancellation;
-use work_queue::task::Task;
+use work_queue::task::{Batches, Task};
 
 /// Something that happened outside the worker's state machine, and that the state machine must handle.
 #[derive(Clone, Debug)]

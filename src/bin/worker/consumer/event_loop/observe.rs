@@ -14,8 +14,8 @@ use crate::slots::{FilesId, RunOutput};
 use crate::stderr::describe_failure;
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
-use work_queue::base::{Fault, milliseconds};
-use work_queue::history::{body_start, now_ms};
+use work_queue::base::{Fault, milliseconds, now_ms};
+use work_queue::history::body_start;
 use work_queue::output::progress::TICK;
 use work_queue::task::headers;
 

@@ -2,8 +2,8 @@
 
 use super::MinMemory;
 use std::num::NonZeroU16;
+use work_queue::base::positive;
 use work_queue::base::system::cpus;
-use work_queue::cli::positive;
 
 pub fn max_load(text: &str) -> Result<f64, String> {
     match text.strip_suffix('%') {

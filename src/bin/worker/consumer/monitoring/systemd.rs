@@ -2,12 +2,11 @@
 
 use super::Snapshot;
 use crate::requests::WorkerState;
-use std::env;
 use std::ffi::OsString;
-use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::{Duration, Instant};
+use std::{env, io};
 
 /// The longest time between two notifications to systemd.
 const MAX_INTERVAL: Duration = Duration::from_secs(10);

@@ -7,13 +7,14 @@ use super::config::Config;
 use super::core::{DeliveredTask, ExitStatus, Input, TaskEvent};
 use super::inbox::Outbox;
 use crate::sink::{
-    Batches, Ending, Failure, Halt, Notice, OutcomeSink, Output, Progress, Receipt, StoredFile,
-    TaskOutcome, WantedFiles,
+    Ending, Failure, Halt, Notice, OutcomeSink, Output, Progress, Receipt, StoredFile, TaskOutcome,
+    WantedFiles,
 };
 use crate::slots::RunOutput;
 use crossbeam_channel::Receiver;
 use std::collections::{HashMap, VecDeque};
 use work_queue::amqp::AckToken;
+use work_queue::task::Batches;
 
 /// The output of a command that has exited, kept until the worker has decided what becomes of its task.
 #[derive(Default)]

@@ -1,13 +1,12 @@
 //! Formats the events of a task as text and as JSON.
 
 use super::Settings;
-use crate::admin::columns::without_middle;
 use crate::consumer::core::{Ack, DeliveredTask, Disposition, ExitStatus, TaskEvent};
 use anstyle::Style;
 use humantime::format_duration;
 use serde_json::json;
 use work_queue::base::{escape, milliseconds};
-use work_queue::output::{Fields, insert_body};
+use work_queue::output::{Fields, insert_body, without_middle};
 use work_queue::task::headers;
 
 /// What a warning says instead of "dead letter", a term that the user of `worker run` need not know.

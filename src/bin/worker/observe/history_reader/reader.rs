@@ -2,13 +2,13 @@
 
 use super::accounts::Accounts;
 use super::scope::Scope;
-use crate::sink::Batches;
 use std::ops::ControlFlow;
 use work_queue::amqp::Connection;
 use work_queue::base::Fault;
 use work_queue::control::stream::{find_latest, read_from};
 use work_queue::history::{Attempt, Header};
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
+use work_queue::task::Batches;
 
 /// The maximum number of tasks that the reader keeps in memory. Beyond it, the reader forgets them all and rereads the
 /// history from the start. That frees memory because the broker deletes old records, so the history itself holds far

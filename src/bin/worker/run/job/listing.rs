@@ -5,7 +5,7 @@ use super::ledger::DigestFile;
 use super::ledger::matching::digest_of;
 use super::outputs::ClaimedPositions;
 use super::store::Job;
-use crate::sink::{InputCheck, JobList, ListedInput, Listing};
+use crate::transfer::{InputCheck, JobList, ListedInput, Listing};
 use std::io;
 use std::path::PathBuf;
 use std::sync::Mutex;

@@ -10,9 +10,10 @@ use crate::run::line::options::RunOptions;
 use crate::run::reporting::stdout;
 use crate::run::reporting::tally::Tally;
 use crate::sink::{
-    Halt, InputCheck, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome,
-    Waker, WantedFiles,
+    Halt, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
+    WantedFiles,
 };
+use crate::transfer::InputCheck;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::cell::RefCell;
 use std::ops::Range;

@@ -3,8 +3,7 @@
 use super::args::RunArgs;
 use super::call::CallOptions;
 use super::name::{Name, is_one_of};
-use super::request::Form;
-use super::request::RunRequest;
+use super::request::{Form, RunRequest};
 use super::scope::{Scope, within};
 use super::work::Work;
 use super::{advice, inputs, spellings, warnings};

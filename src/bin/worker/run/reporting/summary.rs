@@ -2,7 +2,8 @@
 
 use super::failures::Failures;
 use super::tally::Tally;
-use crate::admin::{self, columns::compact};
+use crate::admin::columns::compact;
+use crate::admin::{self};
 use crate::run::job::broker::Broker;
 use crate::run::job::destination::current_redirection;
 use crate::run::job::ledger::{Counts, Totals};

@@ -1,6 +1,7 @@
 //! Counts the outcomes that the workers of this call have reported. The ledger counts those of the whole job.
 
-use crate::sink::{ByteCounts, Ending, HostFates, OutputRemark, TaskOutcome};
+use crate::sink::{Ending, HostFates, OutputRemark, TaskOutcome};
+use crate::transfer::ByteCounts;
 use work_queue::base::counted;
 use work_queue::new_task::ResultCounts;
 

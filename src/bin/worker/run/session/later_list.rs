@@ -1,13 +1,12 @@
 //! Gives an existing job a new input list. The job's stored outcomes decide which inputs are left to run, and their
 //! tasks replace whatever the broker still has of the earlier list.
 
-use super::carry_over;
 use super::conclusion::Conclusion;
 use super::ending::{Stop, Verdict};
 use super::feed::Feed;
 use super::signals::Signals;
 use super::sink::LedgerSink;
-use super::{Origin, Session, count_with_workers};
+use super::{Origin, Session, carry_over, count_with_workers};
 use crate::admin::{self, AdminAction, CancelSyntax, CancelTarget, Consent, Selection};
 use crate::observe::Leftovers;
 use crate::requests::{self, Client};

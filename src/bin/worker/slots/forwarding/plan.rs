@@ -2,7 +2,7 @@
 //! buffered until its task ends.
 
 use super::log::LogDir;
-use crate::sink::{Batches, JobSettings, Live};
+use crate::sink::{JobSettings, Live};
 use crate::slots::command::TaskCommand;
 use crate::slots::config::Protocol;
 use crate::slots::run_output::OutputStream;
@@ -10,7 +10,7 @@ use crate::template::TagTemplate;
 use std::sync::atomic::{AtomicBool, Ordering};
 use work_queue::output::Report;
 use work_queue::queues::ReplyPolicy;
-use work_queue::task::Task;
+use work_queue::task::{Batches, Task};
 
 /// How the output of all commands is handled.
 #[allow(clippy::struct_excessive_bools, reason = "the facts are independent")]

@@ -15,8 +15,7 @@ use super::slot::Shared;
 use super::travelling::{Entry, must_stop};
 use super::{DeliveredTask, FetchEnd, FilesId, output_file};
 use crate::output_file::Target;
-use crate::sink::ListedInput;
-use crate::transfer::{Client, Fetched, Load, MustStop, TransferError};
+use crate::transfer::{Client, Fetched, ListedInput, Load, MustStop, TransferError};
 use std::sync::Arc;
 use work_queue::base::{Fault, Kind, lock, spawn};
 

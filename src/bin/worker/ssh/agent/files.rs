@@ -9,15 +9,14 @@ use crate::transfer::{FILES_VARIABLE, FilePacket, Scratch, describe_full_disk};
 use anyhow::{Context as _, Result};
 use crossbeam_channel::{Sender, unbounded};
 use rustix::io::{FdFlags, fcntl_setfd};
-use std::env;
 use std::ffi::OsString;
-use std::fmt;
 use std::fs::File;
 use std::io::{BufReader, Write as _};
 use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
+use std::{env, fmt};
 use work_queue::base::spawn;
 
 /// The agent's side of the worker's transfers.

@@ -30,8 +30,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use std::{process, thread};
 use upstream::Upstream;
-use work_queue::base::{lock, spawn};
-use work_queue::cli::disable_process_inspection;
+use work_queue::base::{disable_process_inspection, lock, spawn};
 
 /// How long to wait after sending a signal to the worker. Without a wait, signals could be lost, because the worker
 /// treats signals less than 100 ms apart as a single signal.

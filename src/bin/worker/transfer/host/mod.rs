@@ -26,7 +26,7 @@ use super::messages::{Reply, Request};
 use super::settings::TransferSettings;
 use super::tree::{Source, receive_files};
 use crate::output_file::Skip;
-use crate::sink::ListedInput;
+use crate::transfer::job::ListedInput;
 use base::Base;
 use crossbeam_channel::Receiver;
 use directories::{Area, Subdirectory};

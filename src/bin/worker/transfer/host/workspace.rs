@@ -12,10 +12,9 @@ use crate::transfer::names::below_directory;
 use crate::transfer::settings::{OutputUse, TransferSettings};
 use crate::transfer::tree::modified;
 use memchr::memmem;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fs, io};
 
 pub struct Workspace<'a> {
     settings: &'a TransferSettings,

@@ -6,8 +6,8 @@ use crate::disk::{self, RoomWait};
 use crate::output_file::{
     Attempt, AttemptEnd, CannotStart, CommandEnd, ExtraFiles, Fit, Skip, Start, Target, Warning,
 };
-use crate::sink::{ListedInput, Listing};
 use crate::transfer::error::TransferError;
+use crate::transfer::job::{ListedInput, Listing};
 use crate::transfer::link::Stream;
 use crate::transfer::messages::{CommandReport, Reply, Request, Success, Verdict};
 use crate::transfer::missing::Journey;

@@ -21,7 +21,7 @@ use super::tree::size_of_tree;
 use crate::disk::NoRoom;
 use crate::number_map::NumberMap;
 use crate::output_file::{OutputSettings, shown};
-use crate::sink::{ByteCounts, InputCheck};
+use crate::transfer::job::{ByteCounts, InputCheck};
 use advice::Advice;
 use crossbeam_channel::Receiver;
 use dispatch::{Dispatch, SessionId};

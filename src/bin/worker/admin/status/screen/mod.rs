@@ -1,6 +1,6 @@
 //! The status as text: a summary, the latest errors, a table of workers and a table of running tasks.
 
-use super::columns::{self, TABLE_OVERHEAD, compact};
+use super::columns::{TABLE_OVERHEAD, compact};
 use super::failures::failure_lines;
 use super::layout::Layout;
 use super::task_table::task_table;
@@ -47,7 +47,7 @@ pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
             append_live_details(&mut lines, view, workers, width, height, alert);
             lines.truncate(height);
             for line in &mut lines {
-                *line = columns::without_end(line, width);
+                *line = work_queue::output::without_end(line, width);
             }
         }
     }

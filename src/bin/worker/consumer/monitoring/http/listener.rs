@@ -1,15 +1,13 @@
 //! Binds TCP and Unix listening sockets.
 
 use socket2::Socket;
-use std::fmt;
-use std::fs;
-use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::{fmt, fs, io};
 
 /// The address on which a server listens.
 #[derive(Clone, Debug, PartialEq, Eq)]

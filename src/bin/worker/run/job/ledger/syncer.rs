@@ -8,11 +8,10 @@ use crate::disk::await_long_enough_pause;
 use crate::helper::FileSystemSync;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use std::fs::File;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 use work_queue::base::{lock, spawn};
 use work_queue::output::stdout_file;
 

@@ -14,7 +14,6 @@ pub mod word;
 use crate::run::line::name::{Name, is_internal};
 use crate::run::line::scope::{Scope, within};
 use crate::run::line::work::Work;
-use crate::sink::Batches;
 use environment::Needs;
 use place::{Place, Relation};
 use serde::{Deserialize, Serialize};
@@ -23,7 +22,8 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use word::Word;
-use work_queue::history::now_ms;
+use work_queue::base::now_ms;
+use work_queue::task::Batches;
 
 /// The record of a job. It is stored on disk, so later releases must still be able to read it. It holds no URL, no
 /// input and no value of an environment variable.

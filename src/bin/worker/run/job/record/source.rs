@@ -2,8 +2,7 @@
 
 use super::word::{Word, display};
 use crate::run::line::name::{Name, is_one_of};
-use crate::run::line::request::RunRequest;
-use crate::run::line::request::is_separator;
+use crate::run::line::request::{RunRequest, is_separator};
 use crate::run::line::scope::{Scope, within};
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;

@@ -3,8 +3,7 @@
 
 use crate::run::job::lookup;
 use crate::run::job::record::word::{Word, display};
-use crate::run::line::request::RunRequest;
-use crate::run::line::request::is_separator;
+use crate::run::line::request::{RunRequest, is_separator};
 use crate::run::line::spellings::is_program;
 use std::env;
 use std::ffi::{OsStr, OsString};

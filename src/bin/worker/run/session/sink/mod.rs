@@ -22,9 +22,10 @@ use crate::run::reporting::joblog::JobLog;
 
 use crate::run::reporting::summary::{Earlier, Observed};
 use crate::sink::{
-    Ending, Halt, InputCheck, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress,
-    Receipt, TaskOutcome, Waker, WantedFiles,
+    Ending, Halt, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt,
+    TaskOutcome, Waker, WantedFiles,
 };
+use crate::transfer::InputCheck;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use full_disk::Room;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};

@@ -12,7 +12,7 @@ pub fn line(body: &[u8]) -> String {
 
 /// Formats a task's body as one escaped line, truncated if it is long. `bytes` may be only the start of the body, whose
 /// full length is `size`.
-pub(super) fn truncated_line(bytes: &[u8], size: usize) -> String {
+pub fn truncated_line(bytes: &[u8], size: usize) -> String {
     match bytes.get(..LINE_MAX) {
         Some(prefix) if size > LINE_MAX => format!("{}… ({size} bytes)", visible(prefix)),
         _ => visible(bytes),
