@@ -11,6 +11,7 @@
 //! those below it.
 //!
 //! - [`new_task`]: reads tasks, publishes them, and prints their results. `worker run` sends with it too.
+//! - [`barrier`]: lets `worker wait` separate the stages of a pipeline.
 //! - [`history`]: writes the record of a job, which `--history` turns on.
 //! - [`control`]: the stored cancellations and pauses.
 //! - [`publisher`]: gets messages confirmed, for senders, workers and subcommands. `publisher::core` makes the
@@ -24,6 +25,7 @@
 //! - [`base`]: faults, exit codes, broker URLs, signals, threads, text and time.
 
 pub mod amqp;
+pub mod barrier;
 pub mod base;
 pub mod cli;
 pub mod control;

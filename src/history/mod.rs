@@ -2,23 +2,21 @@
 //!
 //! - `record` is the stored format.
 //! - `writer` sends the records of one worker or sender, which wait in a `buffer`.
-//! - `pipe` finds the senders whose input this process keeps open.
 //! - `cut_short` describes a list that its sender did not finish.
 //!
 //! No task depends on the history. Records may be lost, but a reader must be able to detect the loss.
 
 mod buffer;
 mod cut_short;
-mod pipe;
 mod record;
 mod writer;
 
+pub use crate::barrier::{
+    announce_barrier, announce_start, fed_pipe, feeds_starting_sender, has_barrier, pipe_name,
+};
 pub use crate::base::now_ms;
 pub use buffer::Buffer;
 pub use cut_short::CutShort;
-pub use pipe::{
-    announce_barrier, announce_start, fed_pipe, feeds_starting_sender, has_barrier, pipe_name,
-};
 pub use record::{
     Attempt, Batch, Header, Outcome, RecordedBody, VERSION, batch_of, body_start, push_line,
 };

@@ -1,7 +1,7 @@
 //! Joins the records of a list into groups, each of which becomes one task (`--group`).
 
-use super::pipe::MAX_SILENCE;
 use super::record::{Chunk, ListRecord};
+use crate::barrier::MAX_SILENCE;
 use crate::base::{Fault, spawn};
 use crossbeam_channel::{Receiver, Sender, bounded, select};
 use std::io;

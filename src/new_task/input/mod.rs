@@ -11,7 +11,6 @@ mod groups;
 mod lines;
 mod list;
 mod pending;
-mod pipe;
 mod record;
 
 pub use combinations::Link;
@@ -22,5 +21,4 @@ pub use filter::{Filter, Filtered, Lookahead};
 pub use groups::GroupGuard;
 pub use list::{ListSource, Selection, TaskList};
 pub use pending::{Pending, PendingTask};
-pub use pipe::PipeWatch;
 pub use record::{Chunk, EmptyRecords, ListRecord};

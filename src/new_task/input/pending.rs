@@ -1,8 +1,8 @@
 //! The tasks that have not been passed to the publisher yet.
 
 use super::list::Chunks;
-use super::pipe::PipeWatch;
 use super::record::{Chunk, ListRecord};
+use crate::barrier::PipeWatch;
 use crate::base::Fault;
 use crate::publisher::Content;
 use crate::task::{Task, TaskOptions, Template, headers};

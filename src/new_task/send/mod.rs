@@ -10,10 +10,11 @@ pub use components::Components;
 
 use super::batch_progress::BatchHistory;
 use super::config::{ResultMode, ResultsConfig, SendConfig};
-use super::input::{PendingTask, PipeWatch};
+use super::input::PendingTask;
 use super::reporter::Reporter;
 use super::results::{ResultKey, journal};
 use crate::amqp::connector::{Connector, RetryFor};
+use crate::barrier::PipeWatch;
 use crate::base::{Fault, Kind};
 use crate::publisher::core::{
     Config, Core, DeclaredBy, PublisherAction, STALL_TIMEOUT, Sent, Size,

@@ -8,29 +8,10 @@ use crate::completion::{Caller, await_verdict};
 use crate::observe::history_reader::{AwaitsUs, SENDER_TIMEOUT};
 use crate::observe::{Count, QueueStats, Snapshot};
 use serde_json::json;
-use std::collections::BTreeMap;
-use std::fs::File;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
-use work_queue::base::{Fault, Kind, counted, lock, now_ms};
-use work_queue::history::{Batch, announce_barrier, fed_pipe, feeds_starting_sender};
+use work_queue::barrier;
+use work_queue::base::{Fault, Kind, counted};
 use work_queue::output::Report;
-
-/// How often a barrier checks whether its sender is still starting.
-const START_POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-/// How long a barrier waits for its sender's start before it says so.
-const QUIET_START_TIME: Duration = Duration::from_secs(1);
-
-/// The pipes of senders in whose input this call is a barrier, by their names.
-static FED_PIPES: Mutex<BTreeMap<String, FedPipe>> = Mutex::new(BTreeMap::new());
-
-struct FedPipe {
-    /// `None` if this user may not open the pipe.
-    _announcement: Option<File>,
-    /// When the barrier was announced, in milliseconds since 1970.
-    announced_ms: u64,
-}
 
 /// Waits until no task of the queue is waiting, running or delayed.
 ///
@@ -58,26 +39,6 @@ pub(super) fn run(
     finish(config, &snapshot, on_unknown, report)
 }
 
-/// Whether the sender of `batch` reads a pipe that this process keeps open, and has sent all that was written to the pipe
-/// before this call. Such a sender cannot reach the end of its input first.
-fn awaits_us(batch: &Batch) -> bool {
-    let Some(name) = &batch.pipe else {
-        return false;
-    };
-    let Some(path) = fed_pipe(name) else {
-        return false;
-    };
-
-    let mut pipes = lock(&FED_PIPES);
-    let pipe = pipes.entry(name.clone()).or_insert_with(|| FedPipe {
-        _announcement: announce_barrier(&path).ok(),
-        announced_ms: now_ms(),
-    });
-    batch
-        .drained_ms
-        .is_none_or(|drained_ms| drained_ms > pipe.announced_ms)
-}
-
 struct Wait<'a> {
     config: &'a Config,
     report: &'a Report,
@@ -86,35 +47,8 @@ struct Wait<'a> {
     start_deadline: Instant,
 }
 
-impl Wait<'_> {
-    /// Waits while a sender that this call feeds is not yet in the history, because the queue would seem idle.
-    fn await_starting_sender(&self) -> Result<(), Fault> {
-        if Instant::now() >= self.start_deadline {
-            return Ok(());
-        }
-
-        let mut note_at = Some(Instant::now() + QUIET_START_TIME);
-        while feeds_starting_sender() {
-            if Instant::now() >= self.start_deadline {
-                self.report.warn_always(
-                    "the sender of this pipeline has not started, so the earlier lines may be unsent",
-                );
-                break;
-            }
-
-            if note_at.take_if(|at| *at <= Instant::now()).is_some() {
-                self.report
-                    .note("waiting for the sender of this pipeline, which is still starting");
-            }
-            self.config
-                .sleep_until(Instant::now() + START_POLL_INTERVAL)?;
-        }
-        Ok(())
-    }
-}
-
 impl Caller for Wait<'_> {
-    const AWAITS_US: AwaitsUs = awaits_us;
+    const AWAITS_US: AwaitsUs = barrier::awaits_us;
 
     fn warn(&self, text: &str) {
         self.report.warn(text);
@@ -122,10 +56,10 @@ impl Caller for Wait<'_> {
 
     fn warn_of_active_senders(&self, senders: &ActiveSenders) {
         // A barrier always waits a moment for its sender, and following the warning's advice would break the barrier.
-        if lock(&FED_PIPES).is_empty() {
-            self.report.warn(&senders.warning());
-        } else {
+        if barrier::is_announced() {
             self.report.note(&senders.description);
+        } else {
+            self.report.warn(&senders.warning());
         }
     }
 
@@ -143,7 +77,9 @@ impl Caller for Wait<'_> {
 
     fn sleep_until(&self, deadline: Instant) -> Result<bool, Fault> {
         self.config.sleep_until(deadline)?;
-        self.await_starting_sender()?;
+        barrier::await_starting_sender(self.start_deadline, self.report, |until| {
+            self.config.sleep_until(until)
+        })?;
         Ok(false)
     }
 }

@@ -1,7 +1,7 @@
 //! The first rows of a CSV file, from which its separator and header line are detected.
 
 use super::rows::{MAX_ROW, Quotes, Row, Rows};
-use crate::new_task::input::pipe::is_barrier;
+use crate::barrier::is_barrier;
 use memchr::memchr2_iter;
 use std::io::{self, Read};
 

@@ -1,22 +1,14 @@
-//! Detects whether this process keeps open the pipe from which a `new_task` process reads its tasks. `worker wait`
-//! needs to know: such a `new_task` cannot finish until `worker wait` exits, so waiting for it would never end.
+//! Finds the pipes that this process keeps open.
 //!
 //! `new_task` hides its file descriptors from other processes, so it records the name of its input pipe in the history.
-//! All other information comes from `/proc`. On a system without `/proc`, nothing is detected.
-//!
-//! Such a `worker wait` is a *barrier*. It locks the pipe, which tells `new_task` to send the rows that it holds back.
-//! Until `new_task` is in the history, it holds a lock of another kind, a record lock, by which a barrier finds it.
+//! All other information comes from `/proc`. On a system without `/proc`, nothing is found.
 
 use crate::base::system::boot_id;
-use crate::base::try_lock;
-use rustix::fs::{FlockOperation, Mode, OFlags, fcntl_lock, flock, open};
-use rustix::process::{FlockType, fcntl_getlk};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File, Metadata};
-use std::os::fd::AsFd as _;
+use std::fs::{self, Metadata};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::{io, iter, process};
+use std::{iter, process};
 
 /// The device and inode of a pipe.
 type Pipe = (u64, u64);
@@ -46,51 +38,9 @@ pub fn fed_pipe(name: &str) -> Option<PathBuf> {
     fed_pipes().remove(&pipe)
 }
 
-/// Shows the reader of the pipe at `path` that a barrier waits for it, until the returned file is closed.
-pub fn announce_barrier(path: &Path) -> io::Result<File> {
-    let pipe = open_pipe(path, OFlags::WRONLY)?;
-    flock(&pipe, FlockOperation::LockShared)?;
-    Ok(pipe)
-}
-
-/// Shows barriers that this process reads the pipe at `path`, or else its stdin, but is not yet in the history. That
-/// lasts until the returned file is closed.
-pub fn announce_start(path: Option<&Path>) -> io::Result<File> {
-    let pipe = match path {
-        Some(path) => open_pipe(path, OFlags::RDONLY)?,
-        // Only the user who has created a pipe may open it again as `/dev/stdin`.
-        None => io::stdin().as_fd().try_clone_to_owned()?.into(),
-    };
-
-    fcntl_lock(&pipe, FlockOperation::NonBlockingLockShared)?;
-    Ok(pipe)
-}
-
-/// Whether this process keeps open a pipe whose reader has called [`announce_start`].
-pub fn feeds_starting_sender() -> bool {
-    let is_locked = |pipe: File| {
-        fcntl_getlk(&pipe, &FlockType::WriteLock.into()).is_ok_and(|lock| lock.is_some())
-    };
-    fed_pipes()
-        .values()
-        .any(|path| open_pipe(path, OFlags::WRONLY).is_ok_and(is_locked))
-}
-
-fn open_pipe(path: &Path, access: OFlags) -> io::Result<File> {
-    let flags = access | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    Ok(open(path, flags, Mode::empty())?.into())
-}
-
-/// Whether a barrier waits for the reader of `pipe`.
-pub fn has_barrier(pipe: &File) -> bool {
-    let is_locked = try_lock(pipe).is_ok_and(|is_free| !is_free);
-    let _ = flock(pipe, FlockOperation::Unlock);
-    is_locked
-}
-
 /// Returns the pipes that this process or its ancestors write to, and the pipes further down the same pipelines: if
 /// another process reads one of the pipes as its stdin, the pipes that this other process writes to are included too.
-fn fed_pipes() -> OpenPipes {
+pub(super) fn fed_pipes() -> OpenPipes {
     let own_process = Path::new("/proc").join(process::id().to_string());
     let ancestors = iter::successors(parent(&own_process), |process| parent(process));
 

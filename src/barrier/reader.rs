@@ -1,10 +1,7 @@
 //! Reads a list from a pipe, and notes when the pipe is empty.
-//!
-//! In `{ stage1; worker wait; stage2; } | new_task -f -`, `wait` cannot wait for the end of the sender's input. It
-//! waits instead until the sender has found the pipe empty, at a time after `wait` began, and has sent all that it read.
 
+use crate::barrier::locks::{announce_start, has_barrier};
 use crate::base::{lock, milliseconds, now_ms};
-use crate::history::{announce_start, has_barrier};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use std::fs::File;
@@ -15,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// How long a pipe must be silent before the lines that are held back for a group are sent.
-pub(super) const MAX_SILENCE: Duration = Duration::from_secs(1);
+pub const MAX_SILENCE: Duration = Duration::from_secs(1);
 
 /// The cause of an error of the kind `Interrupted`, with which a read reports that `worker wait` waits for the lines
 /// read so far. Readers that hold nothing back simply read again.
@@ -30,7 +27,7 @@ impl std::fmt::Display for Barrier {
 
 impl std::error::Error for Barrier {}
 
-pub(super) fn is_barrier(error: &io::Error) -> bool {
+pub fn is_barrier(error: &io::Error) -> bool {
     matches!(error.get_ref(), Some(cause) if cause.is::<Barrier>())
 }
 
@@ -45,7 +42,7 @@ pub struct PipeWatch {
 }
 
 impl PipeWatch {
-    pub(super) fn new(name: String) -> Arc<Self> {
+    pub fn new(name: String) -> Arc<Self> {
         Arc::new(Self {
             name,
             drained_ms: AtomicU64::new(0),
@@ -55,7 +52,7 @@ impl PipeWatch {
 
     /// Makes barriers in the pipe at `path`, or else in stdin, wait until the file from [`Self::take_start_lock`] is
     /// closed.
-    pub(super) fn begin_start(&self, path: Option<&Path>) {
+    pub fn begin_start(&self, path: Option<&Path>) {
         *lock(&self.start_lock) = announce_start(path).ok();
     }
 
@@ -69,7 +66,7 @@ impl PipeWatch {
     }
 }
 
-pub(super) struct PipeReader {
+pub struct PipeReader {
     file: File,
     watch: Arc<PipeWatch>,
     /// A time up to which the caller will have passed on the pipe's lines when it reads again.
@@ -81,7 +78,7 @@ pub(super) struct PipeReader {
 }
 
 impl PipeReader {
-    pub(super) fn new(file: File, watch: Arc<PipeWatch>) -> Self {
+    pub fn new(file: File, watch: Arc<PipeWatch>) -> Self {
         Self {
             file,
             watch,
