@@ -1,6 +1,6 @@
 //! The options shared by both commands.
 
-use super::Generate;
+use super::{Choices, Generate};
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::amqp::{OpenOptions, Route, Stalls, Tls};
 use crate::base::{
@@ -17,6 +17,34 @@ use std::time::Duration;
 const DEFAULT_URL: &str = "amqp://guest:guest@localhost:5672";
 const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const DEFAULT_HEARTBEAT: Duration = Duration::from_secs(20);
+
+pub const QUEUE_TYPES: Choices<QueueType> = Choices(&[
+    (QueueType::Classic, "classic", "On one node"),
+    (
+        QueueType::Quorum,
+        "quorum",
+        "Synced to disk, and replicated in a cluster",
+    ),
+]);
+
+const LOG_FORMATS: Choices<LogFormat> = Choices(&[
+    (LogFormat::Text, "text", "Human-readable lines"),
+    (
+        LogFormat::Json,
+        "json",
+        "One JSON object per line, on stdout",
+    ),
+]);
+
+const COLORS: Choices<Color> = Choices(&[
+    (
+        Color::Auto,
+        "auto",
+        "On a terminal, unless `NO_COLOR` is set",
+    ),
+    (Color::Always, "always", "Even in files and pipes"),
+    (Color::Never, "never", "No colours"),
+]);
 
 /// The options of both commands.
 #[derive(Args, Clone, Debug)]
@@ -71,7 +99,7 @@ pub struct Common {
     ///
     /// Without this option, a new queue gets the broker's default type, and an existing queue is used whatever its
     /// type.
-    #[arg(long, value_name = "TYPE", help_heading = "Queue")]
+    #[arg(long, value_name = "TYPE", help_heading = "Queue", value_parser = QUEUE_TYPES)]
     queue_type: Option<QueueType>,
 
     /// Give a classic queue priorities from 0 to N; RabbitMQ advises at most 5
@@ -97,8 +125,7 @@ pub struct Common {
         long,
         value_name = "FORMAT",
         default_value = "text",
-        help_heading = "Output"
-    )]
+        help_heading = "Output", value_parser = LOG_FORMATS)]
     pub log_format: LogFormat,
 
     /// Print shell completions or the manual page, then exit
@@ -122,8 +149,7 @@ pub struct Common {
         long,
         value_name = "WHEN",
         default_value = "auto",
-        help_heading = "Output"
-    )]
+        help_heading = "Output", value_parser = COLORS)]
     pub color: Color,
 
     /// Caches [`Common::connection_options`].

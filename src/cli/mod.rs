@@ -4,20 +4,20 @@
 
 mod arguments;
 mod artifact;
+mod choices;
 mod common;
 mod definition;
 mod generate;
 mod given;
 mod manual;
-mod output_values;
 mod parse;
-mod queue_type;
 mod tab_completion;
 
 pub use crate::base::{CONCEALED, disable_process_inspection, positive};
 pub use arguments::without_password;
 pub use artifact::Generate;
-pub use common::Common;
+pub use choices::Choices;
+pub use common::{Common, QUEUE_TYPES};
 pub use definition::CommandLine;
 pub use given::{GivenOption, parse_options};
 

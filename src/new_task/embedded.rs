@@ -1,6 +1,5 @@
 //! Sends a list of tasks on behalf of `worker run`, which itself handles the signals and reports the totals.
 
-use super::NewTaskArgs;
 use super::config::{Config, Mode};
 use super::input::{Chunk, Filter, ListRecord, ListSource, Pending, Selection, TaskList};
 use super::recorder::Recorder;
@@ -30,12 +29,12 @@ pub struct List {
 }
 
 impl List {
-    /// Opens the list of tasks that `args` names. Blocks until a named pipe has a writer, and while
+    /// Opens the list of tasks that `config` names. Blocks until a named pipe has a writer, and while
     /// a CSV file is validated.
-    pub fn open(args: &NewTaskArgs, report: &Report) -> Result<Self, Fault> {
+    pub fn open(config: impl Into<Config>, report: &Report) -> Result<Self, Fault> {
         // Adapt the settings of `new_task` to `worker run`: leave out the hints that are meant for `new_task`, mark the
         // tasks as those of a job, and always mention skipped empty lines.
-        let mut config = args.config();
+        let mut config = config.into();
         config.reporter.suggests_cancelling = false;
         config.send.notes_leftovers = false;
         config.task.run = Some(headers::ON_STDIN);

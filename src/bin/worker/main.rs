@@ -5,6 +5,7 @@
 //! - [`entry`]: the command line, which chooses one of the modules below.
 //! - [`run`]: `worker run`, which composes a sender, workers and a broker into a whole job. `run::job::ledger`
 //!   decides what is printed, and when the job has ended.
+//! - [`consume`]: starts the workers that a command line asks for.
 //! - [`consumer`]: consumes tasks and runs them. `consumer::core` makes the decisions, without I/O;
 //!   `consumer::event_loop` carries them out; `consumer::fleet` receives pauses, cancellations and requests.
 //! - [`slots`]: runs the commands, and collects what they write.
@@ -30,6 +31,7 @@
 mod admin;
 mod broker;
 mod completion;
+mod consume;
 mod consumer;
 mod disk;
 mod entry;

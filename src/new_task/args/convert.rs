@@ -239,3 +239,9 @@ impl NewTaskArgs {
         }
     }
 }
+
+impl From<&NewTaskArgs> for Config {
+    fn from(args: &NewTaskArgs) -> Self {
+        args.config()
+    }
+}

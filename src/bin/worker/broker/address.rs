@@ -10,7 +10,7 @@ use work_queue::base::{Fault, Kind};
 
 /// The value of `--listen`.
 #[derive(Clone, Debug)]
-pub(super) struct Listen {
+pub struct Listen {
     host: Host,
     port: Option<NonZeroU16>,
 }
@@ -47,7 +47,11 @@ impl FromStr for Listen {
 impl Listen {
     /// Resolves the host to the address on which the broker will listen. If no port was given, keeps the port of the
     /// `previous` address, or else chooses a free port.
-    pub fn resolve(&self, previous: Option<&Address>, machine: &str) -> Result<Address, Fault> {
+    pub(super) fn resolve(
+        &self,
+        previous: Option<&Address>,
+        machine: &str,
+    ) -> Result<Address, Fault> {
         let ip = match &self.host {
             Host::Ipv4(ip) => (*ip).into(),
             Host::Ipv6(ip) => (*ip).into(),

@@ -16,7 +16,7 @@ pub(super) const DEFAULT: Duration = Duration::from_secs(60 * 60);
 
 /// The value of `--idle-stop`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum IdleStop {
+pub enum IdleStop {
     After(Duration),
     Never,
 }
@@ -45,7 +45,7 @@ impl IdleStop {
         }
     }
 
-    pub fn save(self, directory: &Directory) -> Result<(), Fault> {
+    pub(super) fn save(self, directory: &Directory) -> Result<(), Fault> {
         match self {
             Self::After(time) => directory.write(FILE, &time.as_secs().to_string()),
             Self::Never => directory.write(FILE, "never"),

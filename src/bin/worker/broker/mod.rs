@@ -29,19 +29,19 @@ mod state;
 mod status;
 mod watch;
 
+pub use address::Listen;
 pub use directory::{directory, uptime};
 pub use files::OpenFiles;
+pub use idle_stop::IdleStop;
 pub use queues::{delete_stream, queue_names};
 pub use watch::Watch;
 
 use crate::disk::has_room;
-use address::{Address, Listen};
+use address::Address;
 use anyhow::Result;
-use clap::{Args, Subcommand};
 use damage::{Unusable, has_data, with_remedy};
 use directory::Directory;
 use flags::Flag;
-use idle_stop::IdleStop;
 use installation::{Installation, Version};
 use names::STATE_FILE;
 use ports::Ports;
@@ -53,35 +53,6 @@ use work_queue::base::private_broker::is_running;
 use work_queue::base::{ExitCode, Fault, Kind};
 use work_queue::output::{Report, stdout_fault};
 
-/// The arguments of `worker broker`.
-#[derive(Args, Clone, Debug)]
-#[command(
-    subcommand_value_name = "SUBCOMMAND",
-    subcommand_help_heading = "Subcommands"
-)]
-pub struct BrokerArgs {
-    #[command(subcommand)]
-    command: Option<BrokerCommand>,
-
-    /// Also listen on ADDRESS, unencrypted, for workers that are not started by -S
-    ///
-    /// ADDRESS is a name or an IP address of this machine, optionally with `:PORT`; `0.0.0.0` means all addresses.
-    /// The setting is remembered; `--listen 127.0.0.1` undoes it.
-    #[arg(long, value_name = "ADDRESS")]
-    listen: Option<Listen>,
-
-    /// Set the idle time after which a broker that `worker run` has started stops itself [default: 1h]
-    ///
-    /// Such a broker stops once no client has been connected for DUR. DUR may be `never`. The setting is
-    /// remembered. With this option, `worker broker` only stores the setting: it starts no broker and prints no
-    /// URL.
-    ///
-    /// If you call `worker broker` without this option, DUR no longer applies to the running broker. That broker
-    /// runs until `worker broker stop`, even if `worker run` has started it.
-    #[arg(long, value_name = "DUR", conflicts_with = "listen")]
-    idle_stop: Option<IdleStop>,
-}
-
 /// How long a broker keeps running.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Lifetime {
@@ -91,37 +62,31 @@ enum Lifetime {
     UntilIdle,
 }
 
-#[derive(Clone, Debug, Subcommand)]
-enum BrokerCommand {
-    /// Stop the private broker; it keeps its URL and tasks
+/// What `worker broker` is asked to do.
+pub enum Action {
+    /// Start the broker unless it is running, and print its URL.
+    Start(Option<Listen>),
+    SetIdleStop(IdleStop),
     Stop,
-    /// Show the private broker's state, version, directory and size; exit with 69 if it is not running
     Status,
 }
 
 /// Starts, stops or describes the broker.
-pub fn run(args: &BrokerArgs, report: &mut Report) -> Result<ExitCode> {
-    match args.command {
-        Some(BrokerCommand::Stop) => {
-            node::stop(&Directory::lock(report)?, report)?;
-            return Ok(ExitCode::DONE);
+pub fn run(action: Action, report: &mut Report) -> Result<ExitCode> {
+    match action {
+        Action::Start(listen) => start_and_print_url(listen.as_ref(), report)?,
+        Action::SetIdleStop(idle_stop) => {
+            set_idle_stop(&Directory::lock(report)?, idle_stop, report)?
         }
-        Some(BrokerCommand::Status) => return Ok(status::run(report)?),
-        None => {}
+        Action::Stop => node::stop(&Directory::lock(report)?, report)?,
+        Action::Status => return Ok(status::run(report)?),
     }
+    Ok(ExitCode::DONE)
+}
 
+fn start_and_print_url(listen: Option<&Listen>, report: &mut Report) -> Result<()> {
     let directory = Directory::lock(report)?;
-    if let Some(idle_stop) = args.idle_stop {
-        set_idle_stop(&directory, idle_stop, report)?;
-        return Ok(ExitCode::DONE);
-    }
-
-    let state = ensure_running(
-        &directory,
-        args.listen.as_ref(),
-        Lifetime::UntilStopped,
-        report,
-    )?;
+    let state = ensure_running(&directory, listen, Lifetime::UntilStopped, report)?;
     if let Some(text) = resources::lack_of_space(directory.path()) {
         report.warn(&text);
     }
@@ -137,7 +102,7 @@ pub fn run(args: &BrokerArgs, report: &mut Report) -> Result<ExitCode> {
     }
 
     writeln!(io::stdout(), "{}", state.url()).map_err(|error| stdout_fault(&error))?;
-    Ok(ExitCode::DONE)
+    Ok(())
 }
 
 fn set_idle_stop(directory: &Directory, idle_stop: IdleStop, report: &Report) -> Result<(), Fault> {

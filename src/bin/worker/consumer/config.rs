@@ -5,6 +5,7 @@ use super::host::HostLimits;
 use super::monitoring::ListenAddress;
 use super::role::Role;
 use crate::template::OutputTemplate;
+use std::path::PathBuf;
 use std::time::Duration;
 use work_queue::amqp::connector::Connector;
 use work_queue::queues::WorkQueue;
@@ -25,6 +26,7 @@ pub struct Config {
     pub role: Role,
     /// The template of `--output`.
     pub output: Option<OutputTemplate>,
+    pub log_dir: Option<PathBuf>,
     pub metrics: Option<ListenAddress>,
     pub host: HostLimits,
     pub records_history: bool,

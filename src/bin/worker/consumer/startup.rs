@@ -1,72 +1,72 @@
-//! Turns the command line into a configuration, installs signal handlers and runs the event loop.
+//! Installs the signal handlers, starts the slots and runs the event loop.
 
-use super::args::WorkerArgs;
 use super::config::Config;
-use super::core::{Ack, Input};
+use super::core::Input;
 use super::event_loop::EventLoop;
 use super::executor::Executor;
 use super::inbox::{Incoming, Outbox};
-use super::role::Role;
 use super::simulator::Simulator;
 use crate::job_control::on_suspend;
 use crate::sink::OutcomeSink;
 use crate::slots::{LogDir, OutputPlan, Slots, Suspension, TaskCommand};
+use crossbeam_channel::Receiver;
 use signal_hook::consts::{SIGCONT, SIGTSTP, SIGUSR1, SIGUSR2};
 use signal_hook::iterator::Signals;
 use std::path::Path;
 use std::sync::Arc;
-use work_queue::amqp::connector::RetryFor;
-use work_queue::base::{ExitCode, Fault, Kind, SignalEscalation, interruptible, on_signal, spawn};
+use work_queue::base::{
+    ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, interruptible, on_signal, spawn,
+};
 use work_queue::output::Report;
 
-/// Installs the signal handlers, builds the configuration, starts the slots, and runs tasks until the worker stops.
-pub fn run(
-    args: &WorkerArgs,
-    command: Option<TaskCommand>,
-    sink: Option<&dyn OutcomeSink>,
-    report: &mut Report,
-) -> anyhow::Result<ExitCode> {
-    let (outbox, inbox) = Outbox::new();
-    let signals = outbox.clone();
-    let interrupt = on_signal(SignalEscalation::WORKER, move || {
-        signals.input(Input::Signal);
-    })?;
-    forward_slot_signals(outbox.clone())?;
+/// A worker that already reacts to signals, and has yet to get its configuration.
+pub struct Consumer {
+    outbox: Outbox,
+    inbox: Receiver<Incoming>,
+}
 
-    let name = format!("worker {}", report.worker_id());
-    let retry_for = args.retry_for.unwrap_or(RetryFor::Forever);
-    let mut connector = args.common.connector(name, retry_for, interrupt, None)?;
-    let role = Role::new(sink, args.hosted.clone());
-    connector.options.is_supervised = role.hosted().is_some_and(|hosted| hosted.is_tunnelled);
+impl Consumer {
+    /// Installs the signal handlers. Call this before building the connector, because reading a password file may block.
+    pub fn handle_signals() -> Result<(Self, WhenInterrupted), Fault> {
+        let (outbox, inbox) = Outbox::new();
 
-    let mut config = args.work.config(
-        &args.common,
-        connector,
-        command.as_ref(),
-        report.host(),
-        role,
-    )?;
-    config.output = args.command.output();
-    warn_about_ack_mode(config.core.ack, report);
-    args.check_history_variable(report);
+        let signals = outbox.clone();
+        let interrupt = on_signal(SignalEscalation::WORKER, move || {
+            signals.input(Input::Signal);
+        })?;
+        forward_slot_signals(outbox.clone())?;
 
-    let log_path = args.command.log_dir.as_deref();
-    if let (Some(path), Some(command)) = (log_path, &command) {
-        if let Some(hint) = command.log_dir_hint(path) {
-            report.warn_always(hint);
-        }
+        Ok((Self { outbox, inbox }, interrupt))
     }
-    // Opening the directory may block on an unresponsive disk, so a signal must be able to interrupt it.
-    let open_log_dir = |path: &Path| {
-        let path = path.to_owned();
-        let outbox = outbox.for_slots();
-        let interrupt = &config.connector.options.when_interrupted;
-        interruptible(interrupt, move || LogDir::open(&path, outbox))
-    };
-    let logs = log_path.map(open_log_dir).transpose()?;
 
-    let executor = start_executor(&config, command, logs, sink, report, outbox.clone())?;
-    Ok(EventLoop::new(&config, executor, report, sink, outbox, &inbox)?.run()?)
+    /// Starts the slots, and runs tasks until the worker stops. `sink` is given if the worker belongs to a `worker run`.
+    pub fn run(
+        self,
+        config: &Config,
+        command: Option<TaskCommand>,
+        sink: Option<&dyn OutcomeSink>,
+        report: &mut Report,
+    ) -> anyhow::Result<ExitCode> {
+        let Self { outbox, inbox } = self;
+
+        let log_path = config.log_dir.as_deref();
+        if let (Some(path), Some(command)) = (log_path, &command) {
+            if let Some(hint) = command.log_dir_hint(path) {
+                report.warn_always(hint);
+            }
+        }
+        // Opening the directory may block on an unresponsive disk, so a signal must be able to interrupt it.
+        let open_log_dir = |path: &Path| {
+            let path = path.to_owned();
+            let outbox = outbox.for_slots();
+            let interrupt = &config.connector.options.when_interrupted;
+            interruptible(interrupt, move || LogDir::open(&path, outbox))
+        };
+        let logs = log_path.map(open_log_dir).transpose()?;
+
+        let executor = start_executor(config, command, logs, sink, report, outbox.clone())?;
+        Ok(EventLoop::new(config, executor, report, sink, outbox, &inbox)?.run()?)
+    }
 }
 
 /// Starts the slots that run `command`, and lets signals suspend their commands. Returns a simulator instead if there
@@ -153,18 +153,4 @@ fn subscribe(signals: [i32; 2]) -> Result<Signals, Fault> {
         let text = format!("cannot install the signal handlers: {error}");
         Fault::new(Kind::Other, text)
     })
-}
-
-fn warn_about_ack_mode(ack: Ack, report: &Report) {
-    match ack {
-        Ack::After => {}
-        Ack::Auto => report.warn(
-            "--ack auto: the broker deletes each task on delivery; if this worker is killed, \
-             its tasks are lost",
-        ),
-        Ack::Never => report.warn(
-            "--ack never: no task is acknowledged; all are requeued when this worker exits, \
-             and the broker's memory grows until then",
-        ),
-    }
 }

@@ -1,10 +1,9 @@
 //! The command line of `worker`: the options of a worker, or a subcommand.
 
+use super::broker_args::BrokerArgs;
 use crate::admin::{AdminAction, AdminCommand, AdminFlags};
-use crate::broker::BrokerArgs;
-use crate::consumer::WorkerArgs;
+use crate::consume::{HOST_LIST_TIP, WorkerArgs};
 use crate::run::{self, JobsArgs, RunArgs};
-use crate::ssh::HOST_LIST_TIP;
 use clap::builder::Resettable;
 use clap::{Command, Parser, Subcommand};
 use std::ffi::OsString;

@@ -2,6 +2,7 @@
 
 mod administer;
 mod args;
+mod broker_args;
 mod helpers;
 mod likely_job;
 
@@ -9,8 +10,8 @@ pub use args::EntryArgs;
 pub use helpers::run_if_helper;
 
 use crate::admin::{Config, ProgressDisplay};
-use crate::consumer::{self, WorkerArgs};
-use crate::{broker, run};
+use crate::consume::WorkerArgs;
+use crate::{broker, consume, run};
 use administer::administer;
 use args::WorkerCommand;
 use std::env;
@@ -49,14 +50,14 @@ pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
             let (job, _, job_common) = run::locate_job(name, common, &args.given, report)?;
             run::list_jobs(jobs_args, Some(&job.name), &job_common, report)
         }
-        Some(WorkerCommand::Broker(args)) => broker::run(args, report),
+        Some(WorkerCommand::Broker(args)) => broker::run(args.action(), report),
         // Without a subcommand, this process is a worker.
         _ => {
             if let Some(name) = &args.job {
                 return run::join(name, &args.given, &args.worker.common, report);
             }
             let _progress = progress_of_hosts(&args.worker, report);
-            consumer::run(&args.worker, report)
+            consume::run(&args.worker, report)
         }
     }
 }

@@ -14,7 +14,7 @@ const SLOTS_ADVICE: &str = "write a host's slots before its name, as in 4/node1"
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Host {
     /// The destination for `ssh`, or `:` for this machine.
-    pub(super) name: String,
+    pub name: String,
     /// The sum of the slot counts that were given for this host, such as the 8 in `8/node1`.
     pub(super) slots: u16,
     /// How often the host was named without a slot count. Each such mention adds `--concurrency` slots.
@@ -22,7 +22,7 @@ pub struct Host {
 }
 
 impl Host {
-    pub(super) fn local() -> Self {
+    pub fn local() -> Self {
         Self {
             name: ":".to_owned(),
             slots: 0,
@@ -30,7 +30,7 @@ impl Host {
         }
     }
 
-    pub(super) fn is_local(&self) -> bool {
+    pub fn is_local(&self) -> bool {
         self.name == ":"
     }
 
@@ -60,7 +60,7 @@ impl Host {
 
 /// The value of `-S`.
 #[derive(Clone, Debug)]
-pub struct HostList(pub(super) Vec<Host>);
+pub struct HostList(pub Vec<Host>);
 
 impl FromStr for HostList {
     type Err = String;
@@ -75,7 +75,7 @@ impl FromStr for HostList {
 
 impl HostList {
     /// Parses entries of the form `[SLOTS/]DESTINATION`.
-    pub(super) fn parse(text: &str) -> Result<Vec<Host>, String> {
+    pub fn parse(text: &str) -> Result<Vec<Host>, String> {
         let mut is_in_range = false;
         let is_separator = |c: char| {
             is_in_range = (is_in_range || c == '[') && c != ']';
@@ -104,7 +104,7 @@ impl HostList {
 
 /// Merges the `entries` that name the same host by adding up their slots, and keeps the order of first appearance.
 /// Without merging, a host would get two workers, which would use the same slot numbers, and so the same GPUs.
-pub(super) fn merged(entries: Vec<Host>) -> Vec<Host> {
+pub fn merged(entries: Vec<Host>) -> Vec<Host> {
     let mut hosts: Vec<Host> = Vec::new();
     let mut positions = HashMap::new();
     for entry in entries {

@@ -1,14 +1,13 @@
-//! Turns the command line and the environment of `worker -S` into what each host runs.
+//! Turns the configuration and the environment of `worker -S` into what each host runs.
 
-use super::args::RemoteArgs;
 use super::gate::Gate;
 use super::host::Host;
 use super::install::Installer;
 use super::protocol::{Assignment, MAX_SUSPENSION, Predecessor};
-use super::supervisor::SupervisorSettings;
+use super::{BrokerAccess, LaunchConfig};
 use crate::login::try_login;
 use crate::sink::{Hosted, JobSettings};
-use crate::transfer::{Server, TransferSettings};
+use crate::transfer::Server;
 use anyhow::Result;
 use std::ffi::OsString;
 use std::net::TcpStream;
@@ -17,17 +16,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{env, io};
 use uuid::Uuid;
-use work_queue::amqp::connector::{Connector, RetryFor};
+use work_queue::amqp::connector::Connector;
 use work_queue::amqp::is_listening;
 use work_queue::base::{
     Endpoint, Fault, Kind, WhenInterrupted, read_bounded, split_urls, working_directory,
 };
-use work_queue::cli::{Common, GivenOption};
 use work_queue::output::Report;
 use work_queue::output::marked::MARK_VARIABLE;
-
-/// The options of `worker -S` that are not passed on unchanged to the workers on the hosts.
-const LAUNCHER_OPTIONS: &str = "sshlogin sshloginfile workdir env url password-file cacert color";
 
 /// The size limit of `--cacert`. For comparison, a system's whole CA bundle has about 220 KiB.
 const MAX_CACERT_KIB: u64 = 4096;
@@ -42,17 +37,6 @@ const BROKER_HEARTBEAT: Duration = Duration::from_secs(60);
 /// The minimum time for which a host keeps running commands without hearing from `worker -S`. With a shorter time, the
 /// commands could be suspended even though the network works.
 const MIN_LEASE: Duration = Duration::from_millis(1750);
-
-/// The command line of `worker -S`.
-pub struct LaunchConfig<'a> {
-    pub args: &'a RemoteArgs,
-    /// All options, including those in `common`.
-    pub options: &'a [GivenOption],
-    pub command: &'a [OsString],
-    pub transfer: Option<TransferSettings>,
-    pub common: &'a Common,
-    pub settings: SupervisorSettings,
-}
 
 /// The settings from which the worker on every host of `-S` is started.
 pub(super) struct HostSetup {
@@ -70,7 +54,7 @@ pub(super) struct HostSetup {
     has_several_hosts: bool,
     /// The URLs of the broker's nodes, with passwords.
     nodes: Vec<(String, Endpoint)>,
-    options: Vec<GivenOption>,
+    options: Vec<OsString>,
     command: Vec<OsString>,
     workdir: Option<OsString>,
     /// The path of this process's working directory as the shell shows it, with symbolic links unresolved.
@@ -87,20 +71,6 @@ fn parse_nodes(urls: &str) -> Result<Vec<(String, Endpoint)>, Fault> {
         .collect()
 }
 
-/// Returns the options for the workers: all that were `given`, except those that only concern this process. If `report`
-/// prints in colour, the workers are told to use colour too.
-fn worker_options(given: &[GivenOption], report: &Report) -> Vec<GivenOption> {
-    let is_launcher_option =
-        |option: &GivenOption| LAUNCHER_OPTIONS.split(' ').any(|name| name == option.name);
-    let mut options = given.to_vec();
-    options.retain(|option| !is_launcher_option(option));
-
-    if !report.highlight_style().is_plain() {
-        options.push(GivenOption::with_value("color", "always"));
-    }
-    options
-}
-
 /// Returns the cache directory that the workers' `environment` sets.
 fn cache_directory(environment: &[(OsString, OsString)]) -> Option<&str> {
     let (_, path) = environment
@@ -110,20 +80,10 @@ fn cache_directory(environment: &[(OsString, OsString)]) -> Option<&str> {
 }
 
 impl HostSetup {
-    /// Builds the settings for the workers on `hosts` from the command line of `worker -S`.
-    pub fn new(config: &LaunchConfig, hosts: &[Host], report: &Report) -> Result<Self> {
-        let common = config.common;
-        let [_password_file, cacert, cert, _key] = common.files().map(|(_option, path)| path);
-        if cert.is_some() {
-            let text = "--cert and `certfile` cannot be used with -S, which copies no private key; \
-                        start a worker on each host";
-            return Err(Fault::new(Kind::Config, text).into());
-        }
+    pub fn new(config: &LaunchConfig, report: &Report) -> Result<Self> {
+        let LaunchConfig { hosts, broker, .. } = config;
 
-        let urls = common.url_with_password()?;
-        let (connect_timeout, heartbeat) = common.timeouts()?;
-
-        let environment = environment(&config.args.env, report);
+        let environment = environment(config.variables, report);
         let installer = if hosts.iter().all(Host::is_local) {
             None
         } else {
@@ -136,16 +96,16 @@ impl HostSetup {
             mark: format!("<{}>", Uuid::now_v7()),
             run: None,
             files: None,
-            connect_timeout,
-            heartbeat,
+            connect_timeout: broker.connect_timeout,
+            heartbeat: broker.heartbeat,
             has_several_hosts: hosts.len() > 1,
-            nodes: parse_nodes(&urls)?,
-            options: worker_options(config.options, report),
+            nodes: parse_nodes(&broker.urls)?,
+            options: config.options.clone(),
             command: config.command.to_vec(),
-            workdir: config.args.workdir.clone(),
+            workdir: config.workdir.clone(),
             directory: working_directory()?,
             environment,
-            cacert: cacert.as_deref().map(read_cacert).transpose()?,
+            cacert: broker.cacert.as_deref().map(read_cacert).transpose()?,
         })
     }
 
@@ -181,16 +141,19 @@ impl HostSetup {
     /// password file may be a pipe that cannot be read again.
     pub fn connector(
         &self,
-        common: &Common,
+        broker: &BrokerAccess,
         name: String,
         interrupt: WhenInterrupted,
     ) -> Result<Connector, Fault> {
         let endpoints = self.nodes.iter().map(|(_, node)| node.clone()).collect();
-        common.connector_for(endpoints, name, RetryFor::Forever, interrupt)
+        (broker.make_connector)(endpoints, name, interrupt)
     }
 
     pub fn has_option(&self, name: &str) -> bool {
-        self.options.iter().any(|option| option.name == name)
+        let flag = format!("--{name}");
+        self.options
+            .iter()
+            .any(|option| option.to_string_lossy().split('=').next() == Some(&flag))
     }
 
     /// Whether any broker node has a loopback address, so that the hosts must reach it through the ssh tunnel.
@@ -307,13 +270,10 @@ impl HostSetup {
             has_peers: self.has_several_hosts,
             run: self.run.clone(),
         };
-        let hosted_option = GivenOption::with_value(
-            "internal-hosted",
-            serde_json::to_string(&hosted).unwrap_or_default(),
-        );
+        let hosted = serde_json::to_string(&hosted).unwrap_or_default();
 
-        let options = self.options.iter().chain([&hosted_option]);
-        let mut arguments: Vec<OsString> = options.map(|option| option.word.clone()).collect();
+        let mut arguments = self.options.clone();
+        arguments.push(format!("--internal-hosted={hosted}").into());
         if self.cacert.is_some() {
             // The host lacks the file, so the worker gets its content on stdin.
             arguments.push("--cacert=/dev/stdin".into());

@@ -25,9 +25,9 @@
 
 mod abandoned;
 mod agent;
-mod args;
 mod client;
 mod clock;
+mod config;
 mod fleet;
 mod gate;
 mod host;
@@ -46,8 +46,8 @@ mod tunnel;
 mod uplink;
 
 pub use agent::serve_launcher;
-pub use args::{HOST_LIST_TIP, RemoteArgs, workdir};
-pub use host_setup::LaunchConfig;
+pub use config::{BrokerAccess, LaunchConfig};
+pub use host::{Host, HostList, merged};
 pub use keeper::keep_connections;
 pub use launcher::run;
 pub use supervisor::SupervisorSettings;

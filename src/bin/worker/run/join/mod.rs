@@ -19,9 +19,10 @@ use super::line::call::CallOptions;
 use super::line::name::{Name, is_one_of};
 use super::line::scope::{Scope, within};
 use super::line::work::Work;
+use crate::consume;
 
 use crate::admin::{self, ProgressDisplay};
-use crate::consumer::{self, JobEnd};
+use crate::consume::JobEnd;
 use crate::terms;
 use sink::{PrintingSink, Results};
 use std::cell::RefCell;
@@ -155,7 +156,7 @@ fn work_in_rounds(
     loop {
         let resume_line = broker.next_line(&job, true);
         let sink = PrintingSink::new(&job, &options.run, resume_line, results, report)?;
-        match consumer::run_job(&options.worker, &sink, report)? {
+        match consume::run_job(&options.worker, &sink, report)? {
             JobEnd::Finished => drop(sink),
             end => return Ok(end),
         }

@@ -1,7 +1,7 @@
 //! Polls the record of a job that this worker has joined with `--job`, because the job's `worker run` may stop or be
 //! resumed meanwhile.
 
-use crate::consumer::JobEnd;
+use crate::consume::JobEnd;
 use crate::run::job::ledger::DigestFile;
 use crate::run::job::progress::added_workers::AddedWorkers;
 use crate::run::job::record::Record;

@@ -4,7 +4,7 @@ use super::name::Name;
 use super::options::RunOptions;
 use super::scope::Scope;
 use super::{advice, spellings};
-use crate::consumer::WorkerArgs;
+use crate::consume::WorkerArgs;
 use clap::builder::Resettable::Reset;
 use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use clap::{Arg, ArgAction, Args, Command, ValueHint, value_parser};

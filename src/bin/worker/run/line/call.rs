@@ -4,7 +4,7 @@ use super::name::Name;
 use super::options::RunOptions;
 use super::scope::{Scope, within};
 use super::work::Work;
-use crate::consumer::WorkerArgs;
+use crate::consume::WorkerArgs;
 use clap::Args;
 use std::path::PathBuf;
 use work_queue::amqp::connector::RetryFor;

@@ -7,7 +7,7 @@ use super::advice::PERL_TIP;
 use super::name::{Name, is_one_of};
 use super::scope::{Scope, within};
 use super::work::Work;
-use crate::consumer::CommandArgs;
+use crate::consume::CommandArgs;
 use crate::slots::{exported_function, find_program};
 use std::collections::BTreeMap;
 use std::ffi::OsString;

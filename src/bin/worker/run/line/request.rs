@@ -2,12 +2,11 @@
 
 use super::args::RunArgs;
 use super::name::Name;
-use clap::ValueEnum as _;
 use rustix::fs::{FileType, fstat};
 use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
-use work_queue::cli::GivenOption;
+use work_queue::cli::{GivenOption, QUEUE_TYPES};
 use work_queue::queues::{Declare, QueueName, QueueType, WorkQueue};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,7 +94,7 @@ impl RunRequest {
             },
             is_dry_run: args.dry_run,
             has_copying_spelling: args.has_copying_spelling(),
-            queue_type: text(Name::QueueType).and_then(|name| QueueType::from_str(name, true).ok()),
+            queue_type: text(Name::QueueType).and_then(|name| QUEUE_TYPES.value_of(name)),
             given: args.given.clone(),
         }
     }

@@ -2,9 +2,9 @@
 
 use super::advice;
 use super::name::{Name, is_one_of};
+use crate::consume::workdir;
 use crate::consumer::concurrency;
 use crate::slots::{exported_function, find_program};
-use crate::ssh::workdir;
 use clap::{Arg, value_parser};
 use std::ffi::{OsStr, OsString};
 use work_queue::cli::GivenOption;

@@ -3,7 +3,7 @@
 use super::command::functions_in;
 use super::name::Name;
 use super::work::Work;
-use crate::consumer::CommandArgs;
+use crate::consume::CommandArgs;
 use crate::slots::exported_function;
 use crate::template::is_shell;
 use std::path::Path;

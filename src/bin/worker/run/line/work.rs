@@ -2,7 +2,7 @@
 
 use super::name::{Name, is_among};
 use super::scope::{Scope, within};
-use crate::ssh::RemoteArgs;
+use crate::consume::RemoteArgs;
 use std::ffi::OsString;
 use std::path::{self, Path, PathBuf};
 use work_queue::cli::{GivenOption, parse_options};

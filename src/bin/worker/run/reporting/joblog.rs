@@ -1,6 +1,6 @@
 //! `--joblog`: a line for each outcome, in GNU parallel's format.
 
-use crate::consumer::CommandArgs;
+use crate::consume::CommandArgs;
 use crate::run::job::record::Record;
 use crate::run::job::record::word::Word;
 use crate::sink::Attempt;

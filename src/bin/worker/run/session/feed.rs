@@ -3,7 +3,7 @@
 use super::partial_files::PartialFiles;
 use super::review::Review;
 use super::sink::LedgerSink;
-use crate::consumer::CommandArgs;
+use crate::consume::CommandArgs;
 use crate::run::job::ledger::matching::{Matcher, Mismatch};
 use crate::run::job::ledger::{DigestFile, Ledger, MAX_DIGESTS};
 use crate::run::job::outputs::Outputs;

@@ -37,7 +37,7 @@ use super::job::store::{Job, Lock};
 use super::line::call::CallOptions;
 use super::reporting::joblog::JobLog;
 use crate::admin::{self, ProgressDisplay};
-use crate::consumer::{JobEnd, WorkerArgs};
+use crate::consume::{JobEnd, WorkerArgs};
 use crate::observe::Leftovers;
 use conclusion::Conclusion;
 use ending::{Stop, Verdict};

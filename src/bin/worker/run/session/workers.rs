@@ -2,7 +2,8 @@
 
 use super::sink::LedgerSink;
 use super::{POLL_INTERVAL, count_with_workers, kind_of};
-use crate::consumer::{self, JobEnd, WorkerArgs};
+use crate::consume;
+use crate::consume::{JobEnd, WorkerArgs};
 use crate::run::job::broker::with_connection;
 use crate::run::job::progress::added_workers::AddedWorkers;
 use crate::run::job::store::Job;
@@ -39,7 +40,7 @@ pub fn run(
         } else {
             None
         };
-        consumer::run_job(worker, sink, report)
+        consume::run_job(worker, sink, report)
     };
 
     // If this run has lost its own workers, those that were added with `--job` may still finish the job.

@@ -3,10 +3,11 @@
 
 mod frames;
 
+use super::LaunchConfig;
 use super::abandoned::Abandoned;
 use super::fleet::Fleet;
 use super::host::Host;
-use super::host_setup::{HostSetup, LaunchConfig};
+use super::host_setup::HostSetup;
 use super::keeper::Keeper;
 use super::merged_output::{Output, Transcript};
 use super::notice::Notice;
@@ -88,13 +89,13 @@ pub fn run(
     sink: Option<&dyn OutcomeSink>,
     report: &mut Report,
 ) -> Result<ExitCode> {
-    let hosts = config.args.hosts()?;
-    let mut job = HostSetup::new(config, &hosts, report)?;
+    let hosts = &config.hosts;
+    let mut job = HostSetup::new(config, report)?;
     job.run = sink.map(|sink| sink.settings().clone());
     job.files = file_server(config, hosts.len(), sink, report)?;
     let job = Arc::new(job);
 
-    let result = launch(config, Arc::clone(&job), &hosts, sink, report);
+    let result = launch(config, Arc::clone(&job), hosts, sink, report);
 
     if let Some((files, sink)) = job.files.as_ref().zip(sink) {
         files.wait();
@@ -167,8 +168,8 @@ fn launch(
 
     let name = format!("worker {} (-S)", report.worker_id());
     let fleet = Fleet {
-        connector: job.connector(config.common, name, interrupt)?,
-        queue: config.common.work_queue().name,
+        connector: job.connector(&config.broker, name, interrupt)?,
+        queue: config.broker.queue.clone(),
     };
     let keeper = if job.has_tunnel() {
         Keeper::start(job.lease()).ok().map(Arc::new)

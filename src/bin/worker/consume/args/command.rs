@@ -18,7 +18,12 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 use work_queue::base::{Fault, Kind, duration};
-use work_queue::cli::Common;
+use work_queue::cli::{Choices, Common};
+
+const EXTRA_FILES_ACTIONS: Choices<ExtraFiles> = Choices(&[
+    (ExtraFiles::Keep, "keep", ""),
+    (ExtraFiles::Delete, "delete", ""),
+]);
 
 #[derive(Args, Debug)]
 #[command(group = ArgGroup::new("task_format").requires("command"))]
@@ -96,7 +101,7 @@ pub struct CommandArgs {
     /// Kept files move beside the output file. Without this option, the files are deleted with a warning. With
     /// --transfer, `keep` brings back the files whose names begin with the output's stem, and `delete` also allows a
     /// command without --output to change files.
-    #[arg(long, value_name = "ACTION", requires = "what_to_run")]
+    #[arg(long, value_name = "ACTION", requires = "what_to_run", value_parser = EXTRA_FILES_ACTIONS)]
     extra_files: Option<ExtraFiles>,
 
     /// With `run -S`: send each input's files to its host, and bring back the file of --output
@@ -344,10 +349,7 @@ impl CommandArgs {
     }
 
     /// Builds the settings of the command. Returns `None` if the user gave no command.
-    pub(in crate::consumer) fn config(
-        &self,
-        common: &Common,
-    ) -> Result<Option<CommandConfig>, Fault> {
+    pub fn config(&self, common: &Common) -> Result<Option<CommandConfig>, Fault> {
         let Some((program, arguments)) = self.command.split_first() else {
             return Ok(None);
         };

@@ -3,14 +3,15 @@
 mod command;
 mod failures;
 mod job;
+mod launch;
+mod remote;
 mod work;
 
 use crate::observe::JobQueues;
 use crate::sink::Hosted;
-use crate::ssh as remote;
-use crate::ssh::RemoteArgs;
 use clap::Args;
 pub use command::CommandArgs;
+pub use remote::{HOST_LIST_TIP, RemoteArgs, workdir};
 pub use work::WorkArgs;
 use work_queue::amqp::connector::RetryFor;
 use work_queue::base::Fault;
@@ -109,26 +110,6 @@ impl WorkerArgs {
             dead_letters: self.work.dead_letters(&work)?,
             retry_delays: self.work.retry_delays(),
             work,
-        })
-    }
-
-    /// Builds the settings for running workers on the SSH hosts of `-S`. Returns `None` if there are no hosts, or in a
-    /// dry run.
-    pub(super) fn remote_config(&self) -> Option<remote::LaunchConfig<'_>> {
-        if !self.has_hosts() || self.command.dry_run.is_some() {
-            return None;
-        }
-
-        let retry_for = self.retry_for.unwrap_or(RetryFor::Forever);
-        Some(remote::LaunchConfig {
-            args: &self.remote,
-            options: &self.given,
-            command: self.command.words(),
-            transfer: self.command.transfer_settings(),
-            common: &self.common,
-            settings: self
-                .work
-                .remote_settings(self.command.closing_time(), retry_for),
         })
     }
 }

@@ -1,15 +1,34 @@
 //! The options that control what happens to failed tasks.
 
 use crate::consumer::core::{BreakerMode, FailurePolicy, OnFailure};
-use clap::builder::PossibleValue;
-use clap::{Args, ValueEnum};
+use clap::Args;
 use std::time::Duration;
 use work_queue::base::{duration, duration_in};
+use work_queue::cli::Choices;
+
+const FAILURE_ACTIONS: Choices<OnFailure> = Choices(&[
+    (
+        OnFailure::Retry,
+        "retry",
+        "Retry with backoff, up to --retries times, then dead-letter it",
+    ),
+    (
+        OnFailure::Requeue,
+        "requeue",
+        "Put it at the end of the queue at once, any number of times",
+    ),
+    (
+        OnFailure::DeadLetter,
+        "dead-letter",
+        "Keep it for `worker dead`, without any retry",
+    ),
+    (OnFailure::Drop, "drop", "Discard it"),
+]);
 
 #[derive(Args, Debug)]
 pub struct FailureArgs {
     /// What to do with a task whose COMMAND failed
-    #[arg(long, value_name = "WHAT", default_value = "retry")]
+    #[arg(long, value_name = "WHAT", default_value = "retry", value_parser = FAILURE_ACTIONS)]
     on_failure: OnFailure,
 
     /// Retry a failed task up to N times
@@ -65,24 +84,6 @@ impl FailureArgs {
             backoff_max: self.backoff_max,
             fatal_exit: self.fatal_exit.clone(),
         }
-    }
-}
-
-impl ValueEnum for OnFailure {
-    fn value_variants<'a>() -> &'a [Self] {
-        &[Self::Retry, Self::Requeue, Self::DeadLetter, Self::Drop]
-    }
-
-    fn to_possible_value(&self) -> Option<PossibleValue> {
-        Some(match self {
-            Self::Retry => PossibleValue::new("retry")
-                .help("Retry with backoff, up to --retries times, then dead-letter it"),
-            Self::Requeue => PossibleValue::new("requeue")
-                .help("Put it at the end of the queue at once, any number of times"),
-            Self::DeadLetter => PossibleValue::new("dead-letter")
-                .help("Keep it for `worker dead`, without any retry"),
-            Self::Drop => PossibleValue::new("drop").help("Discard it"),
-        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! The options of `worker -S`.
 
-use super::host::{Host, HostList, merged};
+use crate::ssh::{Host, HostList, merged};
 use clap::{ArgGroup, Args, ValueHint};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

@@ -4,7 +4,7 @@
 //! to the hosts.
 
 use super::WorkerArgs;
-use crate::consumer::host::concurrency;
+use crate::consumer::concurrency;
 use work_queue::cli::GivenOption;
 use work_queue::queues::QueueName;
 

@@ -1,26 +1,38 @@
 //! The options that control how tasks are consumed and when the worker exits.
 
 use super::failures::FailureArgs;
-use crate::consumer::config::Config;
 use crate::consumer::core::{
     Ack, BreakerMode, ExitSettings, OnFailure, PrefetchMode, Settings, watcher_id,
 };
-use crate::consumer::host::{HostLimits, MinMemory, concurrency, max_load, min_memory};
-use crate::consumer::monitoring::ListenAddress;
-use crate::consumer::role::Role;
+use crate::consumer::{
+    Config, HostLimits, ListenAddress, MinMemory, Role, concurrency, max_load, min_memory,
+};
 use crate::sink::Hosted;
 use crate::slots::TaskCommand;
-use crate::ssh as remote;
-use clap::builder::PossibleValue;
-use clap::{Args, ValueEnum};
+use crate::ssh::SupervisorSettings;
+use clap::Args;
 use std::hash::{BuildHasher as _, RandomState};
 use std::num::{NonZeroU16, NonZeroU64};
 use std::time::{Duration, UNIX_EPOCH};
 use work_queue::amqp::Prefetch;
 use work_queue::amqp::connector::{Connector, RetryFor};
 use work_queue::base::{Fault, Kind, duration, milliseconds, positive};
-use work_queue::cli::Common;
+use work_queue::cli::{Choices, Common};
 use work_queue::queues::{QueueName, ReplyPolicy};
+
+const ACK_MODES: Choices<Ack> = Choices(&[
+    (Ack::After, "after", "After the work"),
+    (
+        Ack::Auto,
+        "auto",
+        "On delivery: a killed worker loses tasks",
+    ),
+    (
+        Ack::Never,
+        "never",
+        "Never: the broker's memory grows, and all tasks are requeued when the worker exits",
+    ),
+]);
 
 #[derive(Args, Debug)]
 pub struct WorkArgs {
@@ -50,7 +62,7 @@ pub struct WorkArgs {
     prefetch: Option<PrefetchOption>,
 
     /// When to acknowledge a task, which makes the broker delete it
-    #[arg(long, value_name = "WHEN", default_value = "after")]
+    #[arg(long, value_name = "WHEN", default_value = "after", value_parser = ACK_MODES)]
     ack: Ack,
 
     /// Without COMMAND: simulate DUR of work for each dot in the task's body [default: 1s]
@@ -154,9 +166,9 @@ impl WorkArgs {
         &self,
         closing_time: Duration,
         retry_for: RetryFor,
-    ) -> remote::SupervisorSettings {
+    ) -> SupervisorSettings {
         let drops = self.failures.policy().on_failure == OnFailure::Drop;
-        remote::SupervisorSettings {
+        SupervisorSettings {
             // With `--until-done`, `--fail` finds failed tasks by checking the dead-letter queue. Failures must then be
             // counted only if failed tasks are dropped, because those never reach that queue.
             counts_failures: self.failures.fail && (!self.until_done || drops),
@@ -238,6 +250,7 @@ impl WorkArgs {
             fail: self.failures.fail,
             role,
             output: None,
+            log_dir: None,
             metrics: self.metrics.clone(),
             records_history: self.needs_history || common.records_history(),
             host: HostLimits {
@@ -283,23 +296,6 @@ impl WorkArgs {
 fn new_watcher_id() -> u64 {
     let now = milliseconds(UNIX_EPOCH.elapsed().unwrap_or_default());
     watcher_id(now, RandomState::new().hash_one(std::process::id()))
-}
-
-impl ValueEnum for Ack {
-    fn value_variants<'a>() -> &'a [Self] {
-        &[Self::After, Self::Auto, Self::Never]
-    }
-
-    fn to_possible_value(&self) -> Option<PossibleValue> {
-        Some(match self {
-            Self::After => PossibleValue::new("after").help("After the work"),
-            Self::Auto => {
-                PossibleValue::new("auto").help("On delivery: a killed worker loses tasks")
-            }
-            Self::Never => PossibleValue::new("never")
-                .help("Never: the broker's memory grows, and all tasks are requeued when the worker exits"),
-        })
-    }
 }
 
 /// The value of `--prefetch`.
