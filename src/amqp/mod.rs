@@ -19,7 +19,7 @@
 //! 9. Replying to `channel.close` in mid-message breaks the connection: `wire` completes the
 //!    message first.
 //! 10. Announced sizes are trusted: `wire` validates all input before amiquip sees it.
-//! 11. The parser recurses into nested tables without a limit: `crates/nom` bounds the depth.
+//! 11. The parser recurses into nested tables without a limit: `patches/nom` bounds the depth.
 
 mod brief_request;
 mod channel;

@@ -10,7 +10,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
-/// The nesting limit of `crates/nom`.
+/// The nesting limit of `patches/nom`.
 const MAX_DEPTH: usize = 32;
 
 /// Overwrites up to four random bytes.
