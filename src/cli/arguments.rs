@@ -5,12 +5,12 @@
 //! arguments travel in the environment variable [`CONCEALED`], which a worker does not pass to its
 //! commands and which, on Linux, other processes cannot read.
 
-use crate::base::{CONCEALED, disable_process_inspection};
 use std::collections::BTreeMap;
 use std::env;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 use std::process::{self, Command};
+use wq_base::{CONCEALED, disable_process_inspection};
 
 /// RabbitMQ's default credentials, which are not masked in the process's arguments. They are public, so hiding them is
 /// not worth the millisecond that re-executing the process takes.
@@ -25,7 +25,7 @@ const SCHEMES: [&str; 4] = ["amqp://", "amqps://", "http://", "https://"];
 /// itself with the password masked, so that `ps` does not show it.
 ///
 /// Call this first in `main`, before any thread is started.
-pub fn read_and_hide_passwords() -> Vec<OsString> {
+pub(super) fn read_and_hide_passwords() -> Vec<OsString> {
     disable_process_inspection();
 
     let masked: Vec<OsString> = env::args_os().collect();

@@ -1,18 +1,18 @@
 //! The options shared by both commands.
 
 use super::{Choices, Generate};
-use crate::amqp::connector::{Connector, RetryFor};
-use crate::amqp::{OpenOptions, Route, Stalls, Tls};
-use crate::base::{
-    Endpoint, Fault, Kind, Password, Scheme, UrlOptions, WhenInterrupted, duration, duration_in,
-    interruptible, split_urls, with_password,
-};
-use crate::output::{Color, LogFormat, Report, Verbosity};
-use crate::queues::{DEFAULT_QUEUE, Declare, QueueName, QueueType, WorkQueue};
 use clap::{ArgAction, Args, ValueHint};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use wq_amqp::connector::{Connector, RetryFor};
+use wq_amqp::{OpenOptions, Route, Stalls, Tls};
+use wq_base::output::{Color, LogFormat, Report, Verbosity};
+use wq_base::{
+    Endpoint, Fault, Kind, Password, Scheme, UrlOptions, WhenInterrupted, duration, duration_in,
+    interruptible, split_urls, with_password,
+};
+use wq_queue::queues::{DEFAULT_QUEUE, Declare, QueueName, QueueType, WorkQueue};
 
 const DEFAULT_URL: &str = "amqp://guest:guest@localhost:5672";
 const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

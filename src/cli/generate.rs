@@ -4,14 +4,14 @@ use super::artifact::Generate;
 use super::definition::{CommandLine, command};
 use super::manual::manual;
 use super::tab_completion::completions;
-use crate::base::{ExitCode, Fault, Kind};
-use crate::output::stdout_fault;
 use anyhow::Result;
 use clap::ValueEnum as _;
 use clap_complete::Shell;
 use std::fs;
 use std::io::{self, Write as _};
 use std::path::Path;
+use wq_base::output::stdout_fault;
+use wq_base::{ExitCode, Fault, Kind};
 
 /// Writes the completion script or manual page that `what` selects to stdout.
 pub(super) fn print<C: CommandLine>(what: Generate) -> Result<ExitCode> {

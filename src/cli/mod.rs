@@ -13,20 +13,20 @@ mod manual;
 mod parse;
 mod tab_completion;
 
-pub use crate::base::{CONCEALED, disable_process_inspection, positive};
 pub use arguments::without_password;
 pub use artifact::Generate;
 pub use choices::Choices;
 pub use common::{Common, QUEUE_TYPES};
 pub use definition::CommandLine;
 pub use given::{GivenOption, parse_options};
+pub use wq_base::{CONCEALED, disable_process_inspection, positive};
 
-use crate::amqp::silence_client_panics;
-use crate::base::{ExitCode, Fault, is_pid_1, supervise};
-use crate::output::Report;
 use anyhow::Result;
 use arguments::secrets;
 use std::process::ExitCode as ProcessExitCode;
+use wq_amqp::silence_client_panics;
+use wq_base::output::Report;
+use wq_base::{ExitCode, Fault, is_pid_1, supervise};
 
 /// Parses the command line, calls `run`, and turns its error into a message and an exit code.
 pub fn main<P: CommandLine>(

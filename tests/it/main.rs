@@ -2,6 +2,7 @@
 //!
 //! `scripts/test --all` also runs the tests that are marked `#[ignore]`. docs/development.md explains the reasons.
 
+#![allow(unreachable_pub, reason = "a test program exports nothing")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 /// Shared fixtures and helpers.

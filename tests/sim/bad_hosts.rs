@@ -1,14 +1,14 @@
 //! Schedules with one bad host, which may run several workers, among healthy workers that stay, and without any other fault.
 
-use crate::consumer::core::{BreakerMode, OnFailure};
-use crate::sim::actors::{Kind, PlannedTask, WorkerPlan};
-use crate::sim::audit::{Audit, Origin};
-use crate::sim::fleet::FleetPlan;
-use crate::sim::random::Random;
-use crate::sim::scenario::{Scenario, ScheduleKind, task};
+use crate::actors::{Kind, PlannedTask, WorkerPlan};
+use crate::audit::{Audit, Origin};
+use crate::fleet::FleetPlan;
+use crate::scenario::{Scenario, ScheduleKind, task};
 use std::rc::Rc;
 use std::time::Duration;
-use work_queue::publisher::core::Destination;
+use wq_broker_model::random::Random;
+use wq_consumer::core::{BreakerMode, OnFailure};
+use wq_queue::queues::Destination;
 
 /// With more bad tasks, a healthy worker can fail so often that it counts as broken.
 const MAX_BAD_TASKS: u64 = 4;

@@ -1,15 +1,15 @@
 //! Schedules with bad tasks on healthy hosts. Workers start and drain at any time, and one stays.
 
-use crate::consumer::core::{BreakerMode, OnFailure};
-use crate::sim::actors::{Kind, WorkerPlan};
-use crate::sim::audit::Audit;
-use crate::sim::fault::Fault;
-use crate::sim::fleet::FleetPlan;
-use crate::sim::random::Random;
-use crate::sim::scenario::{Scenario, ScheduleKind};
-use crate::sim::{bad_hosts, distances};
+use crate::actors::{Kind, WorkerPlan};
+use crate::audit::Audit;
+use crate::fault::Fault;
+use crate::fleet::FleetPlan;
+use crate::scenario::{Scenario, ScheduleKind};
+use crate::{bad_hosts, distances};
 use std::rc::Rc;
 use std::time::Duration;
+use wq_broker_model::random::Random;
+use wq_consumer::core::{BreakerMode, OnFailure};
 
 /// Longer than any run.
 const FOR_GOOD: Duration = Duration::from_secs(24 * 3600);

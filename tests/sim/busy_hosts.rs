@@ -1,8 +1,8 @@
 //! Faults that make a host busy, which pauses its worker.
 
-use crate::sim::fault::Fault;
-use crate::sim::random::Random;
+use crate::fault::Fault;
 use std::time::Duration;
+use wq_broker_model::random::Random;
 
 /// Adds busy periods to some schedules. Clones the generator to leave other draws unchanged.
 pub fn with_faults(

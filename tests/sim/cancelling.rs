@@ -1,9 +1,9 @@
 //! Faults in which users cancel tasks.
 
-use crate::sim::fault::Fault;
-use crate::sim::random::Random;
-use crate::sim::steering::Steering;
+use crate::fault::Fault;
+use crate::steering::Steering;
 use std::time::Duration;
+use wq_broker_model::random::Random;
 
 /// Adds cancellations to some schedules. Clones the generator to leave other draws unchanged.
 pub fn with_faults(random: &Random, mut faults: Vec<(Duration, Fault)>) -> Vec<(Duration, Fault)> {

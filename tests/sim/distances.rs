@@ -1,10 +1,10 @@
 //! Draws how far each process is from the broker.
 
-use crate::sim::random::Random;
-use crate::sim::scenario::Scenario;
-use crate::sim::world::ActorId;
+use crate::scenario::Scenario;
+use crate::world::ActorId;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use wq_broker_model::random::Random;
 
 const MAX_ROUND_TRIP_MS: u64 = 300;
 

@@ -1,9 +1,9 @@
 //! A fault in which large bodies make the broker close the connection.
 
-use crate::sim::fault::{Fault, SAFE_BODY_SIZE};
-use crate::sim::random::Random;
-use crate::sim::scenario::ScheduleKind;
+use crate::fault::{Fault, SAFE_BODY_SIZE};
+use crate::scenario::ScheduleKind;
 use std::time::Duration;
+use wq_broker_model::random::Random;
 
 /// Adds the fault to some schedules. Clones the generator to leave other draws unchanged.
 pub fn with_fault(

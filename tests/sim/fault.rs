@@ -1,11 +1,11 @@
 //! Injected faults and their repairs.
 
-use crate::sim::audit::Audit;
-use crate::sim::broker::{QueueState, Settings};
-use crate::sim::random::Random;
-use crate::sim::steering::Steering;
-use crate::sim::world::{ActorId, Role, World};
+use crate::audit::Audit;
+use crate::steering::Steering;
+use crate::world::{ActorId, Role, World};
 use std::time::Duration;
+use wq_broker_model::random::Random;
+use wq_broker_model::{QueueState, Settings};
 
 /// The body size, in bytes, that the broker accepts under every fault.
 pub const SAFE_BODY_SIZE: usize = 500;

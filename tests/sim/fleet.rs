@@ -1,11 +1,11 @@
 //! Schedules with broken hosts, outages, circuit breakers, rate limits and concurrency changes.
 
-use crate::consumer::core::BreakerMode;
-use crate::sim::random::Random;
-use crate::sim::scenario::{Scenario, ScheduleKind};
+use crate::scenario::{Scenario, ScheduleKind};
 use std::num::NonZeroU16;
 use std::ops::Range;
 use std::time::Duration;
+use wq_broker_model::random::Random;
+use wq_consumer::core::BreakerMode;
 
 /// How one worker is steered, and when its host is broken.
 #[derive(Clone, Debug)]

@@ -1,10 +1,10 @@
 //! Schedules whose only fault is a restart, after which the broker holds back the tasks that are due.
 
-use crate::sim::distances;
-use crate::sim::fault::Fault;
-use crate::sim::random::Random;
-use crate::sim::scenario::{Scenario, ScheduleKind};
+use crate::distances;
+use crate::fault::Fault;
+use crate::scenario::{Scenario, ScheduleKind};
 use std::time::Duration;
+use wq_broker_model::random::Random;
 
 /// Replaces the faults of some seeds, chosen so that older regression seeds keep their schedules.
 pub fn replace(scenario: &mut Scenario, seed: u64) {

@@ -1,15 +1,15 @@
 //! Schedules in which the job must end promptly at any distance: nothing goes wrong, except that one of
 //! several workers may lose its link for a moment.
 
-use crate::consumer::core::{BreakerMode, OnFailure};
-use crate::sim::actors::Kind;
-use crate::sim::audit::Audit;
-use crate::sim::fault::Fault;
-use crate::sim::fleet::FleetPlan;
-use crate::sim::random::Random;
-use crate::sim::scenario::{Scenario, ScheduleKind};
-use crate::sim::{bad_hosts, distances};
+use crate::actors::Kind;
+use crate::audit::Audit;
+use crate::fault::Fault;
+use crate::fleet::FleetPlan;
+use crate::scenario::{Scenario, ScheduleKind};
+use crate::{bad_hosts, distances};
 use std::time::Duration;
+use wq_broker_model::random::Random;
+use wq_consumer::core::{BreakerMode, OnFailure};
 
 /// Replaces the job of some seeds.
 pub fn replace(scenario: &mut Scenario, audit: &mut Audit, seed: u64) {

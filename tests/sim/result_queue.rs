@@ -1,10 +1,10 @@
 //! Tasks whose results go to a result queue.
 
-use crate::sim::actors::SenderPlan;
-use crate::sim::fault::{Fault, Queue, RESULTS};
-use crate::sim::random::Random;
+use crate::actors::SenderPlan;
+use crate::fault::{Fault, Queue, RESULTS};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use wq_broker_model::random::Random;
 
 /// The audit keys of the tasks that use the result queue.
 pub fn keys(senders: &[SenderPlan]) -> BTreeSet<usize> {

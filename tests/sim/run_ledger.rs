@@ -4,11 +4,11 @@
 //! The rules: every input is printed, in order if that is asked for. An input that the ledger has on disk never
 //! runs or prints again. Only the output that was being written, or a power cut's unsynced entries, may repeat.
 
-use crate::run::job::ledger::{Entry, Ledger, Order, Step, format};
-use crate::sim::random::Random;
-use crate::sink::Ending;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::Cursor;
+use wq_broker_model::random::Random;
+use wq_ledger::{Entry, Ledger, Order, Step, format};
+use wq_slots::sink::Ending;
 
 const SEEDS: u64 = 3000;
 

@@ -1,22 +1,21 @@
 //! Generates a scenario from a seed.
 
-use crate::consumer::core::{BreakerMode, OnFailure, PrefetchMode};
-use crate::sim::actors::{Kind, Mode, PlannedTask, SenderPlan, WorkerPlan};
-use crate::sim::audit::{Audit, Origin, body};
-use crate::sim::broker::declaration::Kind as QueueKind;
-use crate::sim::broker::{DIRECT_REPLY_PREFIX, DIRECT_REPLY_TO, Series};
-use crate::sim::fault::{Fault, Queue, RESULTS};
-use crate::sim::fleet::FleetPlan;
-use crate::sim::random::Random;
-use crate::sim::world::ActorId;
-use crate::sim::{busy_hosts, cancelling, fatal_bodies, result_queue};
+use crate::actors::{Kind, Mode, PlannedTask, SenderPlan, WorkerPlan};
+use crate::audit::{Audit, Origin, body};
+use crate::fault::{Fault, Queue, RESULTS};
+use crate::fleet::FleetPlan;
+use crate::world::ActorId;
+use crate::{busy_hosts, cancelling, fatal_bodies, result_queue};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
-use work_queue::amqp::Properties;
-use work_queue::publisher::core::Destination;
-use work_queue::queues::{QueueType, Thoroughness};
-use work_queue::task::Task;
+use wq_amqp::Properties;
+use wq_broker_model::declaration::Kind as QueueKind;
+use wq_broker_model::random::Random;
+use wq_broker_model::{DIRECT_REPLY_PREFIX, DIRECT_REPLY_TO, Series};
+use wq_consumer::core::{BreakerMode, OnFailure, PrefetchMode};
+use wq_queue::queues::{Destination, QueueType, Thoroughness};
+use wq_queue::task::Task;
 
 /// The broker settings, actors and faults of one run.
 #[derive(Clone, Debug)]

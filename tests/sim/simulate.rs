@@ -1,7 +1,7 @@
 //! Runs many seeds in parallel and summarises the results.
 
-use crate::sim::run::{Record, Report, run};
-use crate::sim::sabotage::Sabotage;
+use crate::run::{Record, Report, run};
+use crate::sabotage::Sabotage;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -1,10 +1,10 @@
 //! Schedules in which an operator pauses, resumes, cancels and stops, and waits for the job.
 
-use crate::sim::fault::Fault;
-use crate::sim::random::Random;
-use crate::sim::scenario::{Scenario, ScheduleKind};
-use crate::sim::world::ActorId;
+use crate::fault::Fault;
+use crate::scenario::{Scenario, ScheduleKind};
+use crate::world::ActorId;
 use std::time::Duration;
+use wq_broker_model::random::Random;
 
 /// A command of an operator, or a fault of the control plane.
 #[derive(Clone, Debug)]

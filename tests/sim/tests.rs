@@ -1,8 +1,8 @@
 //! The simulation's test entry points.
 
-use crate::sim::run::{Record, Report, run};
-use crate::sim::sabotage::Sabotage;
-use crate::sim::simulate::{Limits, OnFailure, Seeds, simulate};
+use crate::run::{Record, Report, run};
+use crate::sabotage::Sabotage;
+use crate::simulate::{Limits, OnFailure, Seeds, simulate};
 use std::env;
 use std::time::Duration;
 

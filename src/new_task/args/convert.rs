@@ -1,19 +1,17 @@
 //! Converts the parsed command line to the components' settings.
 
 use super::NewTaskArgs;
-use crate::amqp::connector::Connector;
-use crate::base::{Fault, WhenInterrupted};
-use crate::new_task::config::{
-    BodySource, BulkConfig, Config, Mode, ResultMode, ResultsConfig, SendConfig,
+use wq_amqp::connector::Connector;
+use wq_base::output::{LogFormat, Report};
+use wq_base::{Fault, WhenInterrupted};
+use wq_queue::queues::Destination;
+use wq_queue::task::{TaskOptions, trace_headers};
+use wq_sender::joblog::{LogMode, Resend};
+use wq_sender::{
+    BodySource, BulkConfig, Config, CsvOptions, EmptyRecords, ListSource, Mode, Positions,
+    PrinterConfig, Quotes, ReporterConfig, ResultFormat, ResultMode, ResultsConfig, SendConfig,
+    check_distinct, hints,
 };
-use crate::new_task::input::{CsvOptions, EmptyRecords, ListSource, Quotes};
-use crate::new_task::joblog::{LogMode, Resend};
-use crate::new_task::reporter::{Positions, ReporterConfig};
-use crate::new_task::results::{PrinterConfig, ResultFormat};
-use crate::new_task::{hints, option_files};
-use crate::output::{LogFormat, Report};
-use crate::queues::Destination;
-use crate::task::{TaskOptions, trace_headers};
 
 impl NewTaskArgs {
     /// Fails if an option that writes a file names the same file as another option.
@@ -32,7 +30,7 @@ impl NewTaskArgs {
             ("--metrics-file", &self.metrics_file),
         ];
 
-        option_files::check_distinct(&read, &written)
+        check_distinct(&read, &written)
     }
 
     /// Warns about options that are valid but probably surprising.

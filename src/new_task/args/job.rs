@@ -1,9 +1,9 @@
 //! Sets the options that `worker run` decides for sending a job's inputs.
 
 use super::NewTaskArgs;
-use crate::new_task::input::{CombinedList, ValueSource};
 use std::ffi::OsString;
 use std::time::Duration;
+use wq_sender::{CombinedList, ValueSource};
 
 /// The `--confirm-timeout` for sending a job's inputs. It is a year, because a broker that blocks publishing, as during
 /// a memory alarm, must not cut the input list short.

@@ -3,20 +3,19 @@
 mod convert;
 mod job;
 
-use super::halt::Halt;
-use super::input::CombinedList;
-use crate::amqp::connector::RetryFor;
-use crate::base::{duration, positive};
 use crate::cli::{CommandLine, Common};
-use crate::output::LogFormat;
-use crate::queues::ResultsName;
-use crate::task::{Header, ShortString};
 use clap::{ArgGroup, Parser, ValueHint};
 use std::collections::HashSet;
 use std::ffi::OsString;
 use std::num::{NonZeroU32, NonZeroU64};
 use std::path::PathBuf;
 use std::time::Duration;
+use wq_amqp::connector::RetryFor;
+use wq_base::output::LogFormat;
+use wq_base::{duration, positive};
+use wq_queue::queues::ResultsName;
+use wq_queue::task::{Header, ShortString};
+use wq_sender::{CombinedList, Halt};
 
 /// The usage lines of the help text, one for each form of the command line.
 const USAGE: &str = "new_task [OPTIONS] [MESSAGE]...
@@ -319,7 +318,7 @@ impl CommandLine for NewTaskArgs {
         "  new_task --each *.mov      # a task per file, for `worker -- COMMAND {}`\n",
         "  new_task --csv photos.csv  # a task per row, for `worker --fields`",
     );
-    const HELP: &'static str = include_str!("../help.txt");
+    const HELP: &'static str = include_str!("help.txt");
 
     fn common(&self) -> &Common {
         &self.common

@@ -33,7 +33,7 @@ fn terms(section: &str) -> Vec<&str> {
 
 #[test]
 fn every_exit_code_is_named() {
-    let code = fs::read_to_string(env::root().join("src/base/fault.rs")).unwrap();
+    let code = fs::read_to_string(env::root().join("crates/base/src/fault.rs")).unwrap();
     let numbers = ["ExitCode(", "Self("].into_iter();
     let numbers = numbers.flat_map(|begin| code.split(begin).skip(1));
     let codes = numbers.filter_map(|rest| rest.split_once(')').map(|(number, _)| number));

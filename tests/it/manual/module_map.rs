@@ -1,17 +1,21 @@
-//! The maps of the modules at the top of `src/lib.rs` and `src/bin/worker/main.rs`.
+//! The rules of the design that the compiler does not check: the layers within a crate, and what crates depend on.
 
 use crate::env;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const CRATE_ROOTS: [&str; 2] = ["src/lib.rs", "src/bin/worker/main.rs"];
-
-/// The only file outside `amqp` that may use the client library: it generates foreign messages for tests.
-const GENERATOR: &str = "src/bin/worker/consumer/core/fuzz/properties.rs";
+/// The crates whose root file lists its modules as layers.
+const CRATE_ROOTS: [&str; 5] = [
+    "src/lib.rs",
+    "src/bin/worker/main.rs",
+    "crates/files/src/lib.rs",
+    "crates/observer/src/lib.rs",
+    "crates/queue/src/lib.rs",
+];
 
 /// The text and the folder of each crate root.
-fn crate_roots() -> [(String, PathBuf); 2] {
+fn crate_roots() -> [(String, PathBuf); 5] {
     CRATE_ROOTS.map(|name| {
         let path = env::root().join(name);
         let folder = path.parent().unwrap().to_owned();
@@ -98,11 +102,25 @@ fn each_module_imports_only_those_below_it() {
 }
 
 #[test]
-fn only_amqp_uses_the_client_library() {
-    let root = env::root();
-    for (path, code) in files(&root.join("src")) {
-        let may_use = path.starts_with(root.join("src/amqp")) || path == root.join(GENERATOR);
-        let uses = code.contains("amiquip::") || code.contains("amq_protocol::");
-        assert!(may_use || !uses, "{}", path.display());
+fn no_crate_uses_clap_and_only_amqp_uses_the_client_library() {
+    let crates = fs::read_dir(env::root().join("crates")).unwrap();
+    let folders = crates
+        .map(|entry| entry.unwrap().path())
+        .filter(|path| path.is_dir());
+
+    for folder in folders.chain([env::root().to_owned()]) {
+        let manifest = fs::read_to_string(folder.join("Cargo.toml")).unwrap();
+        let mut tables = manifest.split("\n[");
+        let dependencies = tables
+            .find(|table| table.starts_with("dependencies]"))
+            .unwrap();
+
+        let uses_client = dependencies.contains("amiquip") || dependencies.contains("amq-protocol");
+        assert_eq!(uses_client, folder.ends_with("crates/amqp"), "{manifest}");
+        assert_eq!(
+            dependencies.contains("clap"),
+            folder == env::root(),
+            "{manifest}"
+        );
     }
 }

@@ -1,8 +1,8 @@
 //! Simulated commands.
 
-use crate::consumer::core::{ExitStatus, Outcome};
-use crate::sim::random::Random;
 use std::time::Duration;
+use wq_broker_model::random::Random;
+use wq_slots::{ExitStatus, Outcome};
 
 /// How a task's command behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,13 +15,13 @@ pub use side::typed;
 pub use waiter::Waiter;
 pub use worker::{Host, ProcessState, WorkerActor, WorkerPlan};
 
-use crate::sim::broker::method::Reply as BrokerReply;
 use std::rc::Rc;
 use std::time::Duration;
-use work_queue::amqp::Declared;
-use work_queue::base::{Fault, Kind as FaultKind, Reply};
-use work_queue::publisher::core::Content;
-use work_queue::task::Task;
+use wq_amqp::Declared;
+use wq_base::{Fault, Kind as FaultKind, Reply};
+use wq_broker_model::method::Reply as BrokerReply;
+use wq_queue::publisher::core::Content;
+use wq_queue::task::Task;
 
 /// The payload of a message in the publisher core.
 #[derive(Clone, Debug)]
@@ -41,7 +41,7 @@ fn may_be_false(ready: u64, consumers: u64, elapsed: Duration, round_trip: Durat
 
 /// The fault that the AMQP wrapper reports for a closed channel.
 fn channel_fault(code: u16, text: String) -> Fault {
-    work_queue::base::refusal::explain(Reply { code, text })
+    wq_base::refusal::explain(Reply { code, text })
 }
 
 /// The fault for a connection that the broker closed or that was lost.

@@ -1,16 +1,16 @@
 //! A simulated `new_task` that publishes a list of tasks in order.
 
 use super::publishing::{Output, Publishing, Results};
-use crate::sim::audit::{Audit, Origin, Sent};
-use crate::sim::fault::{RESULTS, SAFE_BODY_SIZE};
-use crate::sim::sabotage::Sabotage;
-use crate::sim::world::{ActorEvent, ActorId, InFlight, Port, Role, Wakes, World};
+use crate::audit::{Audit, Origin, Sent};
+use crate::fault::{RESULTS, SAFE_BODY_SIZE};
+use crate::sabotage::Sabotage;
+use crate::world::{ActorEvent, ActorId, InFlight, Port, Role, Wakes, World};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
-use work_queue::publisher::core::{Config, DeclaredBy, Destination, Scope, Size};
-use work_queue::queues::{Declare, QueueType, Thoroughness, WorkQueue};
-use work_queue::task::Task;
+use wq_queue::publisher::core::{Config, DeclaredBy, Scope, Size};
+use wq_queue::queues::{Declare, Destination, QueueType, Thoroughness, WorkQueue};
+use wq_queue::task::Task;
 
 /// How tasks are submitted to the publisher core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

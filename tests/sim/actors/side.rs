@@ -2,15 +2,15 @@
 //! publishing.
 
 use super::channel_fault;
-use crate::sim::broker::Time;
-use crate::sim::broker::declaration::{Arguments, Declaration, DeclareKind, ReplyMode, Value};
-use crate::sim::broker::method::{ChannelId, ConnectionId, Reply, Request};
-use crate::sim::world::World;
+use crate::world::World;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use work_queue::amqp::{Argument, QueueArguments};
-use work_queue::base::Fault;
-use work_queue::queues::{DeclareMode, DeclareRequest};
+use wq_amqp::{Argument, QueueArguments};
+use wq_base::Fault;
+use wq_broker_model::Time;
+use wq_broker_model::declaration::{Arguments, Declaration, DeclareKind, ReplyMode, Value};
+use wq_broker_model::method::{ChannelId, ConnectionId, Reply, Request};
+use wq_queue::queues::{DeclareMode, DeclareRequest};
 
 /// How long a request may take before the connection is dropped.
 pub const RPC_TIMEOUT: Duration = Duration::from_secs(30);

@@ -2,7 +2,7 @@
 
 use super::{Audit, key};
 use std::rc::Rc;
-use work_queue::task::Task;
+use wq_queue::task::Task;
 
 impl Audit {
     /// Records the decision that the job is finished. A task that has its outcome is exempt, since

@@ -1,10 +1,10 @@
 //! The invariants that are checked at the end of a run.
 
 use super::{Audit, Origin, key};
-use crate::sim::actors::Kind;
+use crate::actors::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use work_queue::task::{Task, headers};
+use wq_queue::task::{Task, headers};
 
 impl Audit {
     /// Checks that no confirmed task is lost, given the dead letters and the messages that quorum

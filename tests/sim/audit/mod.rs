@@ -4,12 +4,12 @@ mod finished;
 mod invariants;
 mod rate;
 
-use crate::consumer::core::{ExitStatus, Outcome};
-use crate::sim::actors::Kind;
-use crate::sim::broker::Time;
-use crate::sim::world::ActorId;
+use crate::actors::Kind;
+use crate::world::ActorId;
 use std::collections::{BTreeMap, BTreeSet};
-use work_queue::task::{Task, headers};
+use wq_broker_model::Time;
+use wq_queue::task::{Task, headers};
+use wq_slots::{ExitStatus, Outcome};
 
 /// Fewer failures are no evidence against a host.
 const FAILURES_TO_BACK_OFF: u64 = 5;

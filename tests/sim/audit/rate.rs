@@ -1,8 +1,8 @@
 //! The rule that starts never exceed the rate.
 
 use super::Audit;
-use crate::sim::broker::Time;
 use std::time::Duration;
+use wq_broker_model::Time;
 
 impl Audit {
     /// Records when a command of any worker begins a task, which may be after it was handed one.

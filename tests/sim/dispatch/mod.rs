@@ -3,20 +3,20 @@
 
 mod tests;
 
-use crate::consumer::core::{OnFailure, PrefetchMode};
-use crate::sim::actors::{Kind, Mode, PlannedTask, Sender, SenderPlan, WorkerActor, WorkerPlan};
-use crate::sim::audit::{Audit, Origin, body};
-use crate::sim::broker::{Broker, Series, Settings};
-use crate::sim::fault::WORK;
-use crate::sim::fleet::FleetPlan;
-use crate::sim::random::Random;
-use crate::sim::world::{DispatchEvent, Trace, Turn, World};
+use crate::actors::{Kind, Mode, PlannedTask, Sender, SenderPlan, WorkerActor, WorkerPlan};
+use crate::audit::{Audit, Origin, body};
+use crate::fault::WORK;
+use crate::fleet::FleetPlan;
+use crate::world::{DispatchEvent, Trace, Turn, World};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::rc::Rc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
-use work_queue::queues::{Destination, QueueType, Thoroughness};
-use work_queue::task::{TaskOptions, Template};
+use wq_broker_model::random::Random;
+use wq_broker_model::{Broker, Series, Settings};
+use wq_consumer::core::{OnFailure, PrefetchMode};
+use wq_queue::queues::{Destination, QueueType, Thoroughness};
+use wq_queue::task::{TaskOptions, Template};
 
 const MS: Duration = Duration::from_millis(1);
 

@@ -1,10 +1,10 @@
 //! Checks for completion and progress.
 
 use super::{PROGRESS_DEADLINE, Run};
-use crate::consumer::core::OnFailure;
-use crate::sim::actors::{Kind, Sender};
-use crate::sim::fault::{RESULTS, WORK};
-use crate::sim::scenario::ScheduleKind;
+use crate::actors::{Kind, Sender};
+use crate::fault::{RESULTS, WORK};
+use crate::scenario::ScheduleKind;
+use wq_consumer::core::OnFailure;
 
 impl Run {
     /// Checks that a full dead-letter queue does not block other tasks.

@@ -2,11 +2,11 @@
 
 use super::Run;
 use super::plan::Plan;
-use crate::consumer::core::{Input, PeerSurvey, WorkerAction};
-use crate::requests::WorkerStatus;
-use crate::sim::actors::{ProcessState, WorkerActor};
-use crate::sim::sabotage::Sabotage;
+use crate::actors::{ProcessState, WorkerActor};
+use crate::sabotage::Sabotage;
 use std::time::Duration;
+use wq_consumer::core::{Input, PeerSurvey, WorkerAction};
+use wq_observer::requests::WorkerStatus;
 
 impl Run {
     /// Schedules the replies to all pending peer checks and permit requests.

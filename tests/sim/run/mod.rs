@@ -6,18 +6,18 @@ mod operator;
 mod plan;
 mod waiting;
 
-use crate::sim::actors::{Sender, WorkerActor};
-use crate::sim::audit::Audit;
-use crate::sim::broker::{Broker, Settings, Time};
-use crate::sim::fault::{RESULTS, WORK};
-use crate::sim::random::Random;
-use crate::sim::sabotage::Sabotage;
-use crate::sim::scenario::{Scenario, ScheduleKind};
-use crate::sim::world::{ActorEvent, ActorId, Port, Trace, Turn, World};
+use crate::actors::{Sender, WorkerActor};
+use crate::audit::Audit;
+use crate::fault::{RESULTS, WORK};
+use crate::sabotage::Sabotage;
+use crate::scenario::{Scenario, ScheduleKind};
+use crate::world::{ActorEvent, ActorId, Port, Trace, Turn, World};
 use plan::Plan;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 use waiting::Waiting;
+use wq_broker_model::random::Random;
+use wq_broker_model::{Broker, Settings, Time};
 
 /// When all faults are repaired.
 const REPAIR_AT: Duration = Duration::from_secs(120);
@@ -58,13 +58,13 @@ pub struct Report {
 pub fn run(seed: u64, sabotage: Option<Sabotage>, record: Record) -> Report {
     let mut random = Random::new(seed);
     let (mut scenario, mut audit) = Scenario::new(&mut random);
-    crate::sim::bad_hosts::replace(&mut scenario, &mut audit, seed);
-    crate::sim::fleet::extend(&mut scenario, seed);
-    crate::sim::steering::extend(&mut scenario, seed);
-    crate::sim::held_delays::replace(&mut scenario, seed);
-    crate::sim::ordinary::replace(&mut scenario, &mut audit, seed);
-    crate::sim::bad_inputs::replace(&mut scenario, &mut audit, seed);
-    let round_trips = crate::sim::distances::draw(&scenario, seed);
+    crate::bad_hosts::replace(&mut scenario, &mut audit, seed);
+    crate::fleet::extend(&mut scenario, seed);
+    crate::steering::extend(&mut scenario, seed);
+    crate::held_delays::replace(&mut scenario, seed);
+    crate::ordinary::replace(&mut scenario, &mut audit, seed);
+    crate::bad_inputs::replace(&mut scenario, &mut audit, seed);
+    let round_trips = crate::distances::draw(&scenario, seed);
     let mut run = Run::new(scenario, audit, random, round_trips, sabotage, record);
     run.run_to_end();
     Report {
@@ -130,16 +130,16 @@ impl Run {
         world.trace.note(Time::ZERO, || format!("{scenario:#?}"));
         if let Some(kind) = scenario.existing {
             let typed = match kind {
-                crate::sim::broker::declaration::Kind::Classic => None,
-                crate::sim::broker::declaration::Kind::Quorum => Some("quorum"),
+                wq_broker_model::declaration::Kind::Classic => None,
+                wq_broker_model::declaration::Kind::Quorum => Some("quorum"),
             };
-            let arguments = crate::sim::actors::typed(typed);
+            let arguments = crate::actors::typed(typed);
             world.broker.create_queue(WORK, kind, arguments);
         }
-        let results = crate::sim::broker::declaration::Kind::Classic;
+        let results = wq_broker_model::declaration::Kind::Classic;
         world
             .broker
-            .create_queue(RESULTS, results, crate::sim::actors::typed(Some("classic")));
+            .create_queue(RESULTS, results, crate::actors::typed(Some("classic")));
         let senders: Vec<Sender> = scenario
             .senders
             .iter()

@@ -2,13 +2,13 @@
 
 use super::Run;
 use super::plan::Plan;
-use crate::requests::{Target, WorkerRequest};
-use crate::sim::sabotage::Sabotage;
-use crate::sim::steering::Steering;
-use crate::sim::world::{ActorId, CONTROL_LATENCY, ControlEvent};
+use crate::sabotage::Sabotage;
+use crate::steering::Steering;
+use crate::world::{ActorId, CONTROL_LATENCY, ControlEvent};
 use std::time::Duration;
-use work_queue::control::stream::{Change, StreamRecord};
-use work_queue::queues::Cancelled;
+use wq_observer::requests::{Target, WorkerRequest};
+use wq_queue::control::stream::{Change, StreamRecord};
+use wq_queue::queues::Cancelled;
 
 /// How often a listener asks whether the stream exists.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);

@@ -1,15 +1,15 @@
 //! Scheduled faults, repairs and worker restarts.
 
 use super::{HEARTBEAT_TIMEOUT, Run};
-use crate::consumer::core::Input;
-use crate::requests::WorkerRequest;
-use crate::sim::actors::{Host, ProcessState, WorkerActor};
-use crate::sim::broker::Power;
-use crate::sim::broker::method::ConnectionId;
-use crate::sim::fault::{ActorEffect, Fault, Repair, WORK, repair_all};
-use crate::sim::scenario::ScheduleKind;
-use crate::sim::world::{ActorId, InFlight};
+use crate::actors::{Host, ProcessState, WorkerActor};
+use crate::fault::{ActorEffect, Fault, Repair, WORK, repair_all};
+use crate::scenario::ScheduleKind;
+use crate::world::{ActorId, InFlight};
 use std::time::Duration;
+use wq_broker_model::Power;
+use wq_broker_model::method::ConnectionId;
+use wq_consumer::core::Input;
+use wq_observer::requests::WorkerRequest;
 
 /// A scheduled step of a run.
 pub enum Plan {

@@ -1,17 +1,17 @@
 //! Runs `worker wait` and the watchers of `--until-done`, and checks their decisions.
 
 use super::Run;
-use crate::completion::core::{OnUnknown, Role, SMALL_FLEET};
-use crate::consumer::core::{Input, Occupation};
-use crate::observe::HOLD_TIME;
-use crate::sim::actors::{ProcessState, Sender, Waiter};
-use crate::sim::broker::Time;
-use crate::sim::fault::{Fault, WORK};
-use crate::sim::held_delays;
-use crate::sim::scenario::ScheduleKind;
-use crate::sim::world::{ActorEvent, Port};
+use crate::actors::{ProcessState, Sender, Waiter};
+use crate::fault::{Fault, WORK};
+use crate::held_delays;
+use crate::scenario::ScheduleKind;
+use crate::world::{ActorEvent, Port};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use wq_broker_model::Time;
+use wq_consumer::core::{Input, Occupation};
+use wq_observer::completion::core::{OnUnknown, Role, SMALL_FLEET};
+use wq_observer::observe::HOLD_TIME;
 
 /// Without faults, `worker wait` and `--until-done` end this long after the last task, plus
 /// [`ROUND_TRIPS`] of the most distant process.

@@ -4,16 +4,16 @@
 //! connections instead.
 
 use super::{ActorEvent, Port, World};
-use crate::consumer::fleet::core::{Notice, ReplyAddress};
-use crate::requests::{WorkerRequest, WorkerStatus};
-use crate::sim::broker::Time;
-use crate::sim::broker::method::ConnectionId;
-use crate::sim::fault::WORK;
-use crate::sim::random::Random;
+use crate::fault::WORK;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use work_queue::control::stream::{Change, Pause, StreamRecord};
-use work_queue::queues::{Auxiliary, Cancelled};
+use wq_broker_model::Time;
+use wq_broker_model::method::ConnectionId;
+use wq_broker_model::random::Random;
+use wq_consumer::fleet::core::{Notice, ReplyAddress};
+use wq_observer::requests::{WorkerRequest, WorkerStatus};
+use wq_queue::control::stream::{Change, Pause, StreamRecord};
+use wq_queue::queues::{Auxiliary, Cancelled};
 
 /// An event of the control plane for an actor.
 #[derive(Clone, Debug)]

@@ -1,10 +1,10 @@
 //! The simulation's event queue.
 
 use super::port::{ActorEvent, Port};
-use crate::sim::broker::method::{ChannelId, ConnectionId, Reply};
-use crate::sim::broker::{Input, Time};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use wq_broker_model::method::{ChannelId, ConnectionId, Reply};
+use wq_broker_model::{Input, Time};
 
 /// A scheduled event.
 #[derive(Clone, Debug)]

@@ -10,14 +10,14 @@ pub use control::{CONTROL_LATENCY, Control, ControlEvent};
 pub use port::{ActorEvent, ActorId, Port, Role, Wakes};
 pub use trace::{DispatchEvent, Trace};
 
-use crate::sim::broker::method::{ChannelId, ConnectionId, Reply, Request};
-use crate::sim::broker::{Broker, Input, Power, Time};
-use crate::sim::random::Random;
-use crate::sim::sabotage::Sabotage;
+use crate::sabotage::Sabotage;
 use event_queue::{Event, EventQueue};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 use wire::Wire;
+use wq_broker_model::method::{ChannelId, ConnectionId, Reply, Request};
+use wq_broker_model::random::Random;
+use wq_broker_model::{Broker, Input, Power, Time};
 
 /// What the run loop must handle after a step.
 #[derive(Clone, Debug)]

@@ -1,8 +1,8 @@
 //! The interface between actors and the world.
 
 use super::{ControlEvent, World};
-use crate::sim::broker::Time;
-use crate::sim::broker::method::{ChannelId, ConnectionId, Reply};
+use wq_broker_model::Time;
+use wq_broker_model::method::{ChannelId, ConnectionId, Reply};
 
 /// A process: a sender, a worker or `worker wait`.
 pub type ActorId = usize;

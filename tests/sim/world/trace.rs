@@ -1,6 +1,6 @@
 //! Records of a run, for debugging and for dispatch statistics.
 
-use crate::sim::broker::Time;
+use wq_broker_model::Time;
 
 /// An optional, human-readable log of a run.
 #[derive(Debug, Default)]

@@ -1,11 +1,11 @@
 //! A simulated TCP connection, with limited bandwidth and in-order delivery.
 
 use super::Port;
-use crate::sim::broker::Time;
-use crate::sim::broker::method::{Publish, Request};
-use crate::sim::random::Random;
 use std::collections::VecDeque;
 use std::time::Duration;
+use wq_broker_model::Time;
+use wq_broker_model::method::{Publish, Request};
+use wq_broker_model::random::Random;
 
 /// The bytes that the socket buffers of both ends accept while the broker is not reading.
 const BUFFERS: u64 = 200_000;

@@ -1,18 +1,18 @@
 //! The settings that all administrative commands share.
 
 use crate::admin::management::{Address, Management};
-use crate::observe::JobQueues;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant};
-use work_queue::amqp::connector::{Connector, RetryFor};
-use work_queue::amqp::{Connection, Declared};
-use work_queue::base::{
+use wq_amqp::connector::{Connector, RetryFor};
+use wq_amqp::{Connection, Declared};
+use wq_base::output::Report;
+use wq_base::{
     Fault, Kind, WhenInterrupted, interrupt_handle, is_interrupted, refusal, sleep_until, spawn,
 };
-use work_queue::output::Report;
-use work_queue::queues::{Auxiliary, QueueName, WorkQueue, inspect_briefly};
+use wq_observer::observe::JobQueues;
+use wq_queue::queues::{Auxiliary, QueueName, WorkQueue, inspect_briefly};
 
 /// The default of `--retry-for` in administrative commands. It is short because a person is usually waiting.
 pub const RETRY_FOR: RetryFor = RetryFor::AtMost(Duration::from_secs(10));

@@ -16,7 +16,6 @@ mod status_line;
 mod steer;
 mod wait;
 
-pub use crate::completion::core::OnUnknown;
 pub use args::{AdminCommand, AdminFlags};
 pub use cancel::{CancelSyntax, CancelTarget, is_batch_id};
 pub use config::{Config, Consent, RETRY_FOR, Refresh};
@@ -25,9 +24,10 @@ pub use delete::delete_if_empty;
 pub use history_view::{Filter, Period, attempts, awaiting_retry};
 pub use status::{ProgressDisplay, columns, terminal_size};
 pub use steer::Steering;
+pub use wq_observer::completion::core::OnUnknown;
 
-use work_queue::base::{ExitCode, Fault, Kind, is_interrupted};
-use work_queue::output::Report;
+use wq_base::output::Report;
+use wq_base::{ExitCode, Fault, Kind, is_interrupted};
 
 /// An administrative command, whether it was given as a subcommand or as a flag.
 #[derive(Clone, Debug)]

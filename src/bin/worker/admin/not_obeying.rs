@@ -1,6 +1,6 @@
 //! Names the workers that cannot read pauses and cancellations.
 
-use crate::requests::WorkerStatus;
+use wq_observer::requests::WorkerStatus;
 
 /// The maximum number of workers that the warning names. Further workers are only counted.
 const MAX_NAMES: usize = 3;

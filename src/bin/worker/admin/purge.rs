@@ -2,10 +2,10 @@
 
 use super::config::{Config, Consent};
 use serde_json::json;
-use work_queue::amqp::Connection;
-use work_queue::base::{Fault, Kind, counted};
-use work_queue::output::Report;
-use work_queue::queues::verify_zeros;
+use wq_amqp::Connection;
+use wq_base::output::Report;
+use wq_base::{Fault, Kind, counted};
+use wq_queue::queues::verify_zeros;
 
 /// Purges the work queue. Tasks that workers hold and delayed tasks are not affected.
 ///

@@ -2,13 +2,13 @@
 
 use super::config::Config;
 use super::not_obeying;
-use crate::requests::{Client, Survey, WorkerRequest, WorkerStatus};
 use std::time::Duration;
-use work_queue::amqp::Connection;
-use work_queue::base::{Fault, Kind, Limit, escape};
-use work_queue::control::stream::{Appended, Change, append};
-use work_queue::output::Report;
-use work_queue::queues::{IndexWriter, OptionalQueue};
+use wq_amqp::Connection;
+use wq_base::output::Report;
+use wq_base::{Fault, Kind, Limit, escape};
+use wq_observer::requests::{Client, Survey, WorkerRequest, WorkerStatus};
+use wq_queue::control::stream::{Appended, Change, append};
+use wq_queue::queues::{IndexWriter, OptionalQueue};
 
 /// How long a command waits for the next reply to its request while some workers have not replied.
 pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(3);

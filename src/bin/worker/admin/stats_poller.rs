@@ -1,11 +1,11 @@
 //! Polls the management API, which is optional and may fail.
 
 use crate::admin::config::Config;
-use crate::observe::QueueStats;
 use std::cell::Cell;
 use std::time::{Duration, Instant};
-use work_queue::base::{Fault, Kind};
-use work_queue::output::Report;
+use wq_base::output::Report;
+use wq_base::{Fault, Kind};
+use wq_observer::observe::QueueStats;
 
 /// How long the management API is left alone after a failed request, because each further request
 /// may block until its timeout.

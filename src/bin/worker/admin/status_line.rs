@@ -2,13 +2,13 @@
 
 use super::config::{Config, Refresh};
 use super::stats_poller::StatsPoller;
-use crate::observe::{DelayFinder, Poller, QueueStats, paused_workers, readers, work_queue};
 use serde_json::json;
 use std::time::Instant;
-use work_queue::amqp::{Connection, Declared};
-use work_queue::base::{Fault, Kind};
-use work_queue::output::{Fields, Report};
-use work_queue::queues::{QueueName, inspect_briefly};
+use wq_amqp::{Connection, Declared};
+use wq_base::output::{Fields, Report};
+use wq_base::{Fault, Kind};
+use wq_observer::observe::{DelayFinder, Poller, QueueStats, paused_workers, readers, work_queue};
+use wq_queue::queues::{QueueName, inspect_briefly};
 
 /// Prints the queue's counts on one line, either once or every second until a signal arrives.
 pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Result<(), Fault> {

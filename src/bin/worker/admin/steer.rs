@@ -2,13 +2,13 @@
 
 use super::config::Config;
 use super::recording::{REPLY_TIMEOUT, store_and_broadcast, unconfirmed, worker_name};
-use crate::requests::{Client, MAX_TARGETS, Survey, Target, WorkerRequest, WorkerStatus};
 use serde_json::{Value, json};
 use std::num::NonZeroU16;
-use work_queue::base::{Fault, Kind, counted};
-use work_queue::control::stream::Change;
-use work_queue::output::Report;
-use work_queue::queues::{Auxiliary, inspect};
+use wq_base::output::Report;
+use wq_base::{Fault, Kind, counted};
+use wq_observer::requests::{Client, MAX_TARGETS, Survey, Target, WorkerRequest, WorkerStatus};
+use wq_queue::control::stream::Change;
+use wq_queue::queues::{Auxiliary, inspect};
 
 /// A request to the workers of a queue. An empty `workers` list addresses all workers.
 #[derive(Clone, Debug)]

@@ -3,15 +3,15 @@
 use super::config::Config;
 use super::dead::describe_ages;
 use super::stats_poller::StatsPoller;
-use crate::completion::core::{ActiveSenders, Completion, OnUnknown, Role};
-use crate::completion::{Caller, await_verdict};
-use crate::observe::history_reader::{AwaitsUs, SENDER_TIMEOUT};
-use crate::observe::{Count, QueueStats, Snapshot};
 use serde_json::json;
 use std::time::{Duration, Instant};
-use work_queue::barrier;
-use work_queue::base::{Fault, Kind, counted};
-use work_queue::output::Report;
+use wq_base::output::Report;
+use wq_base::{Fault, Kind, counted};
+use wq_observer::completion::core::{ActiveSenders, Completion, OnUnknown, Role};
+use wq_observer::completion::{Caller, await_verdict};
+use wq_observer::observe::history_reader::{AwaitsUs, SENDER_TIMEOUT};
+use wq_observer::observe::{Count, QueueStats, Snapshot};
+use wq_queue::barrier;
 
 /// Waits until no task of the queue is waiting, running or delayed.
 ///

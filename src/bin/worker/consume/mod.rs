@@ -6,19 +6,18 @@ pub use args::{CommandArgs, HOST_LIST_TIP, RemoteArgs, WorkerArgs, workdir};
 
 mod args;
 
-use crate::consumer::core::Ack;
-use crate::consumer::{Consumer, Role};
-use crate::sink::OutcomeSink;
-use crate::slots::{CommandConfig, TaskCommand};
-use crate::ssh;
-use crate::ssh::Uplink;
-use crate::template::Input;
 use std::env;
 use std::io::{self, Write as _};
-use work_queue::amqp::connector::RetryFor;
-use work_queue::base::{ExitCode, Fault, Kind, quoted};
-use work_queue::output::marked::Tag;
-use work_queue::output::{Report, stdout_fault};
+use wq_amqp::connector::RetryFor;
+use wq_base::output::marked::Tag;
+use wq_base::output::{Report, stdout_fault};
+use wq_base::{ExitCode, Fault, Kind, quoted};
+use wq_consumer::core::Ack;
+use wq_consumer::{Consumer, Role};
+use wq_slots::sink::OutcomeSink;
+use wq_slots::{CommandConfig, TaskCommand};
+use wq_ssh::Uplink;
+use wq_template::Input;
 
 /// Why the workers of a `worker run` have exited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +69,7 @@ fn run_with(
 
     // With `-S` this returns before the command is looked up, because the command may exist only on the SSH hosts.
     if args.has_hosts() && args.command.dry_run.is_none() {
-        return ssh::run(&args.launch_config(report)?, sink, report);
+        return wq_ssh::run(&args.launch_config(report)?, sink, report);
     }
 
     // Only `worker run` warns about an input that the command would take as an option, because its inputs are mostly

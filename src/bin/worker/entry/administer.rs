@@ -5,12 +5,11 @@ use super::likely_job::{self, Guess, Presence};
 use crate::admin::management::Address;
 use crate::admin::{self, AdminAction, Config, Refresh, Steering};
 use crate::run::{self, AddedWorkers, Job};
-use crate::{broker, terms};
 use serde_json::json;
-use work_queue::amqp::connector::RetryFor;
-use work_queue::base::{ExitCode, Fault, Kind, SignalEscalation, on_signal};
 use work_queue::cli::Common;
-use work_queue::output::Report;
+use wq_amqp::connector::RetryFor;
+use wq_base::output::Report;
+use wq_base::{ExitCode, Fault, Kind, SignalEscalation, on_signal, terms};
 
 const JOBS_NOTE: &str =
     "for a job of `worker run`, add `--job last` or `--job NAME`; `worker jobs` lists them";
@@ -196,8 +195,10 @@ fn prepare_config(
     let queues = args.worker.job_queues(common)?;
     let mut config = Config::new(common.work_queue(), queues, connector, management.as_ref())?;
     // Only on the private broker can a stream that does not respond be deleted by force.
-    if matches!(action, AdminAction::Delete(_)) && broker::saved_url(report) == Some(common.url()) {
-        config.delete_stream = Some(broker::delete_stream);
+    if matches!(action, AdminAction::Delete(_))
+        && wq_private_broker::saved_url(report) == Some(common.url())
+    {
+        config.delete_stream = Some(wq_private_broker::delete_stream);
     }
     Ok(config)
 }

@@ -8,7 +8,7 @@ use clap::builder::Resettable;
 use clap::{Command, Parser, Subcommand};
 use std::ffi::OsString;
 use work_queue::cli::{CommandLine, Common, GivenOption};
-use work_queue::queues::QueueName;
+use wq_queue::queues::QueueName;
 
 const USAGE: &str = "worker [OPTIONS] [-- COMMAND [ARG]...]
        worker SUBCOMMAND [OPTIONS]";

@@ -1,7 +1,7 @@
 //! The command line of `worker broker`.
 
-use crate::broker::{Action, IdleStop, Listen};
 use clap::{Args, Subcommand};
+use wq_private_broker::{Action, IdleStop, Listen};
 
 /// The arguments of `worker broker`.
 #[derive(Args, Clone, Debug)]

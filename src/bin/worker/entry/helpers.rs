@@ -1,22 +1,22 @@
 //! Runs this executable as one of its own helper processes, if it was started in such a role.
 
-use crate::helper::{self, Role};
-use crate::ssh;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
+use wq_base::helper;
+use wq_base::helper::Role;
 
 /// If this process was started as a helper of another `worker` process, performs that role and returns the exit code.
 /// Otherwise returns `None`.
 pub fn run_if_helper() -> Option<ExitCode> {
     let (role, arguments) = Role::of_this_process()?;
     let result = match role {
-        Role::Agent => ssh::serve_launcher(),
+        Role::Agent => wq_ssh::serve_launcher(),
         Role::Daemon => helper::exec_as_daemon(&arguments),
         Role::Dependent => helper::exec_as_dependent(&arguments),
         Role::Sync => helper::sync_file_system(&arguments),
         Role::SyncWhenQuiet => helper::sync_file_system_when_quiet(&arguments),
         Role::Keeper => {
-            ssh::keep_connections();
+            wq_ssh::keep_connections();
             Ok(())
         }
     };

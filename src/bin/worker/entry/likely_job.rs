@@ -5,10 +5,10 @@ use crate::admin::AdminAction;
 use crate::run;
 use std::env;
 use std::io::{self, IsTerminal as _};
-use work_queue::amqp::connector::{Connector, RetryFor};
-use work_queue::base::{Kind, interrupt_handle, quoted};
-use work_queue::output::{Report, is_stdout_piped};
-use work_queue::queues::{QueueName, inspect_briefly};
+use wq_amqp::connector::{Connector, RetryFor};
+use wq_base::output::{Report, is_stdout_piped};
+use wq_base::{Kind, interrupt_handle, quoted};
+use wq_queue::queues::{QueueName, inspect_briefly};
 
 /// The options that show that the user means a plain queue, and not a job of `worker run`.
 const QUEUE_OPTIONS: [&str; 3] = ["queue", "dead-letter-queue", "management"];

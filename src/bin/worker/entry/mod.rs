@@ -11,16 +11,16 @@ pub use helpers::run_if_helper;
 
 use crate::admin::{Config, ProgressDisplay};
 use crate::consume::WorkerArgs;
-use crate::{broker, consume, run};
+use crate::{consume, run};
 use administer::administer;
 use args::WorkerCommand;
 use std::env;
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
-use work_queue::amqp::connector::RetryFor;
-use work_queue::base::{ExitCode, interrupt_handle, keep_hangup_ignored};
-use work_queue::output::Report;
 use work_queue::{cli, new_task};
+use wq_amqp::connector::RetryFor;
+use wq_base::output::Report;
+use wq_base::{ExitCode, interrupt_handle, keep_hangup_ignored};
 
 /// Acts as `new_task` if this process was started under that name, and returns its exit code. This way, `worker -S` has
 /// to copy only one executable to a remote host.
@@ -50,7 +50,7 @@ pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
             let (job, _, job_common) = run::locate_job(name, common, &args.given, report)?;
             run::list_jobs(jobs_args, Some(&job.name), &job_common, report)
         }
-        Some(WorkerCommand::Broker(args)) => broker::run(args.action(), report),
+        Some(WorkerCommand::Broker(args)) => wq_private_broker::run(args.action(), report),
         // Without a subcommand, this process is a worker.
         _ => {
             if let Some(name) = &args.job {

@@ -29,13 +29,12 @@ pub use line::form::disambiguate;
 pub use line::help::describe;
 pub use line::spellings::tip;
 
-use crate::terms;
 use line::request::{Form, RunRequest};
 use line::spellings;
 use session::{long_form, resume, start};
-use work_queue::base::{ExitCode, Fault, Kind, keep_hangup_ignored};
 use work_queue::cli::Common;
-use work_queue::output::Report;
+use wq_base::output::Report;
+use wq_base::{ExitCode, Fault, Kind, keep_hangup_ignored, terms};
 
 /// Starts or resumes a job.
 pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {

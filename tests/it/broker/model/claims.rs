@@ -1,9 +1,9 @@
 //! Request builders, and scripts for declarations, routing, length limits and prefetch.
 
 use super::Comparison;
-use super::broker::declaration::{Arguments, Declaration, DeclareKind, ReplyMode};
-use super::broker::method::{AckMode, ChannelId, Publish, Request, Settle};
 use crate::env::{shared, unique};
+use wq_broker_model::declaration::{Arguments, Declaration, DeclareKind, ReplyMode};
+use wq_broker_model::method::{AckMode, ChannelId, Publish, Request, Settle};
 
 pub fn durable(queue: &str, arguments: &Arguments) -> Request {
     declare(queue, DeclareKind::Durable(arguments.clone()))

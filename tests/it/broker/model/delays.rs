@@ -1,11 +1,11 @@
 //! Messages that expire in a delay queue and move to the work queue.
 
 use super::Comparison;
-use super::broker::declaration::Arguments;
-use super::broker::method::{Request, Settle};
 use super::claims::{confirms, consume, delete, durable, passive, publish, quorum, settle};
 use crate::env::{Broker, shared, unique};
 use std::time::Duration;
+use wq_broker_model::declaration::Arguments;
+use wq_broker_model::method::{Request, Settle};
 
 /// The arguments of a delay queue.
 fn delay(milliseconds: i64, work: &str) -> Arguments {

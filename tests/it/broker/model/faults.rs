@@ -1,11 +1,11 @@
 //! Broker crashes, restarts and memory alarms.
 
-use super::broker::declaration::Arguments;
-use super::broker::method::{ChannelId, Request, Settle};
 use super::claims::{confirms, consume, durable, passive, publish, quorum, settle};
 use super::{Comparison, Fault, Step};
 use crate::env::{Broker, unique, with_set_up};
 use std::time::Duration;
+use wq_broker_model::declaration::Arguments;
+use wq_broker_model::method::{ChannelId, Request, Settle};
 
 /// Flushes queue metadata, which the broker otherwise writes to disk after a delay.
 fn sync_queues(broker: &Broker) {

@@ -1,14 +1,14 @@
 //! Random scripts that cover what the fixed scripts miss. They use one consumer at a time, because
 //! the model does not predict the dispatch order among several.
 
-use super::broker::declaration::{Arguments, ReplyMode};
-use super::broker::method::{ChannelId, Request, Settle};
 use super::claims::{consume, durable, passive, publish, quorum, settle};
-use super::random::Random;
 use super::{Comparison, Step};
 use crate::env::{shared, unique};
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
+use wq_broker_model::declaration::{Arguments, ReplyMode};
+use wq_broker_model::method::{ChannelId, Request, Settle};
+use wq_broker_model::random::Random;
 
 const PUBLISHER: ChannelId = 1;
 const CONSUMER: ChannelId = 2;

@@ -1,8 +1,5 @@
 //! Size limits, permissions and the consumer timeout.
 
-use super::broker::declaration::Arguments;
-use super::broker::method::{Publish, Request, Settle};
-use super::broker::{FRAME_MAX, Permissions, Series};
 use super::claims::{confirms, consume, delete, durable, passive, publish, quorum, settle};
 use super::{Comparison, series};
 use crate::env::{Broker, shared, unique};
@@ -10,6 +7,9 @@ use std::rc::Rc;
 use std::time::Duration;
 use work_queue::amqp::Properties;
 use work_queue::task::Task;
+use wq_broker_model::declaration::Arguments;
+use wq_broker_model::method::{Publish, Request, Settle};
+use wq_broker_model::{FRAME_MAX, Permissions, Series};
 
 #[test]
 fn an_oversized_header_frame_closes_the_connection() {

@@ -1,13 +1,6 @@
 //! Validates the simulation's broker model. Each script runs against the model and a real RabbitMQ,
 //! and the observations must match after every step.
 
-#[path = "../../../sim/broker/mod.rs"]
-#[allow(dead_code, reason = "the simulation uses the rest of it")]
-mod broker;
-#[path = "../../../sim/random.rs"]
-#[allow(dead_code, reason = "the simulation uses the rest of it")]
-mod random;
-
 /// Fixed scripts, one for each modelled behaviour.
 mod claims;
 /// Delay queues.
@@ -26,13 +19,13 @@ mod real;
 mod replies;
 
 use crate::env::{Broker, Version, report_skipped};
-use broker::DIRECT_REPLY_PREFIX;
-use broker::method::{ChannelId, Request};
-use broker::{Series, Settings};
 use modelled::Modelled;
 use real::Real;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
+use wq_broker_model::DIRECT_REPLY_PREFIX;
+use wq_broker_model::method::{ChannelId, Request};
+use wq_broker_model::{Series, Settings};
 
 /// The body of every direct reply.
 const REPLY_BODY: &str = "answer";

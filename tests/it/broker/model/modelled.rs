@@ -1,13 +1,13 @@
 //! Runs script steps against the broker model and collects the observations.
 
-use super::broker::declaration::{Arguments, Kind};
-use super::broker::method::{ChannelId, ConfirmKind, ConnectionId, Reply, Request};
-use super::broker::{Broker, Input, Settings, Time};
 use super::claims::publish;
-use super::random::Random;
 use super::{Fault, Published, Step, address};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use wq_broker_model::declaration::{Arguments, Kind};
+use wq_broker_model::method::{ChannelId, ConfirmKind, ConnectionId, Reply, Request};
+use wq_broker_model::random::Random;
+use wq_broker_model::{Broker, Input, Settings, Time};
 
 /// The virtual time for which each step collects observations.
 const QUIET: Duration = Duration::from_secs(3);

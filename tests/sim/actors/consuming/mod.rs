@@ -5,15 +5,15 @@ mod requests;
 mod settling;
 
 use super::connection_fault;
-use crate::consumer::core::Input;
-use crate::sim::broker::Time;
-use crate::sim::broker::method::{ChannelId, ConnectionId, ConsumerTag, Reply};
-use crate::sim::world::{ActorEvent, InFlight, Port, World};
+use crate::world::{ActorEvent, InFlight, Port, World};
 use requests::Counting;
 use settling::Channels;
 use std::sync::Arc;
 use std::time::Duration;
-use work_queue::task::Task;
+use wq_broker_model::Time;
+use wq_broker_model::method::{ChannelId, ConnectionId, ConsumerTag, Reply};
+use wq_consumer::core::Input;
+use wq_queue::task::Task;
 
 /// A worker's connection to the work queue.
 pub struct Consuming {

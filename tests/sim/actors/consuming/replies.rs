@@ -2,14 +2,15 @@
 
 use super::super::{channel_fault, may_be_false};
 use super::{Consuming, Step};
-use crate::consumer::core::{Counts, DeliveredTask, Input};
-use crate::sim::broker::method::{ChannelId, ConnectionId, Reply, Request};
-use crate::sim::sabotage::Sabotage;
-use crate::sim::world::{InFlight, World};
+use crate::sabotage::Sabotage;
+use crate::world::{InFlight, World};
 use std::sync::Arc;
-use work_queue::amqp::AckToken;
-use work_queue::base::refusal::Mismatch;
-use work_queue::task::Task;
+use wq_amqp::AckToken;
+use wq_base::refusal::Mismatch;
+use wq_broker_model::method::{ChannelId, ConnectionId, Reply, Request};
+use wq_consumer::core::{Counts, Input};
+use wq_queue::task::Task;
+use wq_slots::DeliveredTask;
 
 impl Consuming {
     pub(super) fn on_reply(

@@ -2,12 +2,12 @@
 
 use super::super::side::{RPC_TIMEOUT, typed};
 use super::{Consumer, Consuming, Step};
-use crate::sim::broker::Time;
-use crate::sim::broker::declaration::{Arguments, Declaration, DeclareKind, ReplyMode};
-use crate::sim::broker::method::{AckMode, ChannelId, ConnectionId, Request};
-use crate::sim::world::World;
+use crate::world::World;
 use std::collections::VecDeque;
-use work_queue::amqp::Prefetch;
+use wq_amqp::Prefetch;
+use wq_broker_model::Time;
+use wq_broker_model::declaration::{Arguments, Declaration, DeclareKind, ReplyMode};
+use wq_broker_model::method::{AckMode, ChannelId, ConnectionId, Request};
 
 /// A count request in progress.
 pub struct Counting {
@@ -22,7 +22,7 @@ pub struct Counting {
 }
 
 impl Consuming {
-    /// Opens a channel and declares the queue. [`super::Input::Opened`] follows.
+    /// Opens a channel and declares the queue. [`wq_consumer::core::interface::Input::Opened`] follows.
     pub fn open(&mut self, world: &mut World) {
         let Some(wire) = self.wire else { return };
         self.consumer = Some(Consumer {

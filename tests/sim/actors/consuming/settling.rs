@@ -1,10 +1,10 @@
 //! Channels and their unsettled deliveries.
 
 use super::Consuming;
-use crate::sim::broker::method::{ChannelId, Request, Settle};
-use crate::sim::world::World;
+use crate::world::World;
 use std::collections::{BTreeMap, BTreeSet};
-use work_queue::amqp::AckToken;
+use wq_amqp::AckToken;
+use wq_broker_model::method::{ChannelId, Request, Settle};
 
 /// Open channels.
 #[derive(Default)]

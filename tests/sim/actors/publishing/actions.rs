@@ -3,12 +3,13 @@
 use super::super::side::{RPC_TIMEOUT, declare_kind};
 use super::connection::Connection;
 use super::{Output, Publishing};
-use crate::sim::broker::Time;
-use crate::sim::sabotage::Sabotage;
-use crate::sim::world::{InFlight, Port, World};
+use crate::sabotage::Sabotage;
+use crate::world::{InFlight, Port, World};
 use std::rc::Rc;
 use std::time::Duration;
-use work_queue::publisher::core::{self, Notice, PublisherAction};
+use wq_broker_model::Time;
+use wq_queue::publisher::core;
+use wq_queue::publisher::core::{Notice, PublisherAction};
 
 impl Publishing {
     /// Executes actions until the core waits, and returns its outputs.

@@ -1,12 +1,12 @@
 //! The publisher's connection.
 
 use super::Results;
-use crate::sim::broker::Time;
-use crate::sim::broker::declaration::{Declaration, DeclareKind, ReplyMode};
-use crate::sim::broker::method::{AckMode, ChannelId, ConnectionId, ConsumerTag, Publish, Request};
-use crate::sim::world::World;
+use crate::world::World;
 use std::rc::Rc;
-use work_queue::task::Task;
+use wq_broker_model::Time;
+use wq_broker_model::declaration::{Declaration, DeclareKind, ReplyMode};
+use wq_broker_model::method::{AckMode, ChannelId, ConnectionId, ConsumerTag, Publish, Request};
+use wq_queue::task::Task;
 
 /// The state of one publishing connection.
 #[derive(Default)]

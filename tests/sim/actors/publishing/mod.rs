@@ -5,16 +5,17 @@ mod connection;
 
 use super::side::{RPC_TIMEOUT, SideChannels};
 use super::{Payload, channel_fault, connection_fault};
-use crate::sim::broker::method::{ChannelId, ConfirmKind, ConnectionId, Reply};
-use crate::sim::sabotage::Sabotage;
-use crate::sim::world::{ActorEvent, InFlight, Port, Wakes, World};
+use crate::sabotage::Sabotage;
+use crate::world::{ActorEvent, InFlight, Port, Wakes, World};
 use connection::Connection;
 use std::rc::Rc;
 use std::time::Duration;
-use work_queue::amqp::{Confirm, PublishEvent};
-use work_queue::base::{Fault, Kind};
-use work_queue::publisher::core::{Config, Core, Destination, Input, Message, Scope, Sent};
-use work_queue::task::Task;
+use wq_amqp::{Confirm, PublishEvent};
+use wq_base::{Fault, Kind};
+use wq_broker_model::method::{ChannelId, ConfirmKind, ConnectionId, Reply};
+use wq_queue::publisher::core::{Config, Core, Input, Message, Scope, Sent};
+use wq_queue::queues::Destination;
+use wq_queue::task::Task;
 
 /// What the publisher reports to the actor that owns it.
 pub enum Output {

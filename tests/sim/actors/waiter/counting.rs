@@ -1,18 +1,18 @@
 //! Counts the queues in the order, and with the round trips, of the real counter.
 
 use super::super::may_be_false;
-use crate::observe::{Count, Scope, Snapshot};
-use crate::sim::broker::Time;
-use crate::sim::broker::declaration::{Declaration, DeclareKind, ReplyMode};
-use crate::sim::broker::method::{ChannelId, ConnectionId, Reply, Request};
-use crate::sim::fault::WORK;
-use crate::sim::sabotage::Sabotage;
-use crate::sim::world::{Port, World};
+use crate::fault::WORK;
+use crate::sabotage::Sabotage;
+use crate::world::{Port, World};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
-use work_queue::amqp::Declared;
-use work_queue::base::{Fault, Kind, milliseconds};
-use work_queue::queues::{Auxiliary, GUESSED_DELAYS};
+use wq_amqp::Declared;
+use wq_base::{Fault, Kind, milliseconds};
+use wq_broker_model::Time;
+use wq_broker_model::declaration::{Declaration, DeclareKind, ReplyMode};
+use wq_broker_model::method::{ChannelId, ConnectionId, Reply, Request};
+use wq_observer::observe::{Count, Scope, Snapshot};
+use wq_queue::queues::{Auxiliary, GUESSED_DELAYS};
 
 pub struct Counting {
     port: Port,

@@ -4,19 +4,20 @@
 mod counting;
 mod survey;
 
-use crate::completion::core::{self, Answer, Completion, Question, Step};
-use crate::observe::{Disruption, HOLD_REASON, Scope, Senders, Snapshot, Workers};
-use crate::requests;
-use crate::requests::Survey;
-use crate::sim::broker::method::{ConnectionId, Reply};
-use crate::sim::broker::{FalseZeros, Time};
-use crate::sim::fault::WORK;
-use crate::sim::sabotage::Sabotage;
-use crate::sim::world::{ActorEvent, ActorId, InFlight, Port, Role, World};
+use crate::fault::WORK;
+use crate::sabotage::Sabotage;
+use crate::world::{ActorEvent, ActorId, InFlight, Port, Role, World};
 use counting::Counting;
 use std::time::Duration;
 use survey::Surveying;
-use work_queue::base::{Fault, milliseconds};
+use wq_base::{Fault, milliseconds};
+use wq_broker_model::method::{ConnectionId, Reply};
+use wq_broker_model::{FalseZeros, Time};
+use wq_observer::completion::core;
+use wq_observer::completion::core::{Answer, Completion, Question, Step};
+use wq_observer::observe::{Disruption, HOLD_REASON, Scope, Senders, Snapshot, Workers};
+use wq_observer::requests;
+use wq_observer::requests::Survey;
 
 /// The causes of false zeros, and how long each lasts at most.
 const FALSE_ZEROS: [(FalseZeros, Duration); 2] = [

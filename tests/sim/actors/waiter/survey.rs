@@ -1,10 +1,10 @@
 //! Sends a request to the workers and collects their replies, with the real timeouts.
 
-use crate::requests::{Awaited, Distance, Reply, Survey, WorkerRequest};
-use crate::sim::broker::Time;
-use crate::sim::fault::WORK;
-use crate::sim::world::{ActorEvent, ControlEvent, Port, World};
+use crate::fault::WORK;
+use crate::world::{ActorEvent, ControlEvent, Port, World};
 use std::time::Duration;
+use wq_broker_model::Time;
+use wq_observer::requests::{Awaited, Distance, Reply, Survey, WorkerRequest};
 
 /// How often the client counts again near the broker, while replies are missing.
 const RECOUNT_INTERVAL: Duration = Duration::from_millis(200);

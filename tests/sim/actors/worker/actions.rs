@@ -2,19 +2,19 @@
 
 use super::super::command::Kind;
 use super::{Host, ProcessState, Run, WorkerActor};
-use crate::consumer::core::{
-    CannotRun, ConsumeOn, DeliveredTask, Event, ExitStatus, Input, Outcome, Outgoing,
-    PublishOutcome, TaskEvent, WorkerAction,
-};
-use crate::consumer::fleet::core::Notice;
-use crate::sim::audit::{Audit, Origin};
-use crate::sim::sabotage::Sabotage;
-use crate::sim::world::{ActorEvent, DispatchEvent, InFlight, World};
+use crate::audit::{Audit, Origin};
+use crate::sabotage::Sabotage;
+use crate::world::{ActorEvent, DispatchEvent, InFlight, World};
 use std::rc::Rc;
 use std::time::Duration;
-use work_queue::amqp::AckToken;
-use work_queue::queues::Destination;
-use work_queue::task::headers;
+use wq_amqp::AckToken;
+use wq_consumer::core::{
+    ConsumeOn, Event, Input, Outgoing, PublishOutcome, TaskEvent, WorkerAction,
+};
+use wq_consumer::fleet::core::Notice;
+use wq_queue::queues::Destination;
+use wq_queue::task::headers;
+use wq_slots::{CannotRun, DeliveredTask, ExitStatus, Outcome};
 
 impl WorkerActor {
     pub(super) fn act(&mut self, world: &mut World, audit: &mut Audit, action: WorkerAction) {
@@ -146,7 +146,7 @@ impl WorkerActor {
             self.feed(world, Input::NotStarted(slot, why));
             return;
         }
-        let key = crate::sim::audit::key(task);
+        let key = crate::audit::key(task);
         self.check_start(world, audit, task);
         let attempt = headers::attempt(task);
         let kind = key.map_or(Kind::Succeeds, |key| audit.kind(key));
@@ -205,7 +205,7 @@ impl WorkerActor {
         if to == Destination::Work {
             world.mark(
                 self.port,
-                crate::sim::audit::key(&task).map(DispatchEvent::Released),
+                crate::audit::key(&task).map(DispatchEvent::Released),
             );
         }
         if sabotage == Some(Sabotage::CountsRetryTwice) && matches!(to, Destination::Delay(_)) {

@@ -8,24 +8,25 @@ mod threads;
 use super::consuming::Consuming;
 use super::publishing::{Output, Publishing, Results, unknown};
 use super::sender::type_name;
-use crate::consumer::core::{
-    ExitStatus, HoldCause, Input, Moment, Occupation, OnFailure, Outcome, PrefetchMode,
-    PublishOutcome, Worker, WorkerAction, watcher_id,
-};
-use crate::consumer::fleet::core::{Fleet, Notice};
-use crate::requests::Distance;
-use crate::sim::audit::{Audit, key};
-use crate::sim::fleet::FleetPlan;
-use crate::sim::sabotage::Sabotage;
-use crate::sim::world::{ActorEvent, ActorId, DispatchEvent, InFlight, Port, Role, Wakes, World};
+use crate::audit::{Audit, key};
+use crate::fleet::FleetPlan;
+use crate::sabotage::Sabotage;
+use crate::world::{ActorEvent, ActorId, DispatchEvent, InFlight, Port, Role, Wakes, World};
 use settings::{config, fleet_settings, settings};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use steering::Obligations;
 use threads::Threads;
-use work_queue::base::milliseconds;
-use work_queue::publisher::core::Sent;
-use work_queue::queues::QueueType;
+use wq_base::milliseconds;
+use wq_consumer::core::{
+    HoldCause, Input, Occupation, OnFailure, PrefetchMode, PublishOutcome, Worker, WorkerAction,
+    watcher_id,
+};
+use wq_consumer::fleet::core::{Fleet, Notice};
+use wq_observer::requests::Distance;
+use wq_queue::publisher::core::Sent;
+use wq_queue::queues::QueueType;
+use wq_slots::{ExitStatus, Moment, Outcome};
 
 /// A worker's settings.
 #[derive(Clone, Debug)]

@@ -3,14 +3,14 @@
 use super::super::command::FATAL;
 use super::super::sender::work_queue;
 use super::WorkerPlan;
-use crate::consumer::core::{Ack, ExitSettings, FailurePolicy, Settings};
-use crate::consumer::fleet;
-use crate::sim::world::ActorId;
+use crate::world::ActorId;
 use std::num::NonZeroU16;
 use std::time::Duration;
-use work_queue::amqp::Prefetch;
-use work_queue::publisher::core::{Config, DeclaredBy, Size};
-use work_queue::queues::{Declare, QueueType, ReplyPolicy};
+use wq_amqp::Prefetch;
+use wq_consumer::core::{Ack, ExitSettings, FailurePolicy, Settings};
+use wq_consumer::fleet;
+use wq_queue::publisher::core::{Config, DeclaredBy, Size};
+use wq_queue::queues::{Declare, QueueType, ReplyPolicy};
 
 pub fn settings(
     plan: &WorkerPlan,

@@ -2,16 +2,16 @@
 
 use super::WorkerActor;
 use super::settings::policy;
-use crate::consumer::core::Input;
-use crate::consumer::fleet::core::{Command, FleetAction, Notice, Outbound, StreamEvent};
-use crate::requests::WorkerStatus;
-use crate::sim::audit::{Audit, key};
-use crate::sim::broker::Time;
-use crate::sim::sabotage::Sabotage;
-use crate::sim::world::{ControlEvent, DispatchEvent, World};
+use crate::audit::{Audit, key};
+use crate::sabotage::Sabotage;
+use crate::world::{ControlEvent, DispatchEvent, World};
 use std::time::Duration;
-use work_queue::base::milliseconds;
-use work_queue::task::Task;
+use wq_base::milliseconds;
+use wq_broker_model::Time;
+use wq_consumer::core::Input;
+use wq_consumer::fleet::core::{Command, FleetAction, Notice, Outbound, StreamEvent};
+use wq_observer::requests::WorkerStatus;
+use wq_queue::task::Task;
 
 /// The manual lets a worker continue without the stream after this time, at the earliest.
 const FALLBACK_AFTER: Duration = Duration::from_secs(10);

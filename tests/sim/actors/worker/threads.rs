@@ -1,12 +1,12 @@
 //! Simulates the fleet's threads: the listener, the follower and the responder.
 
-use crate::consumer::fleet::core::{Command, Duty, Notice, Outbound, StreamEvent};
-use crate::sim::broker::method::ConnectionId;
-use crate::sim::broker::{Power, Time};
-use crate::sim::world::{ActorEvent, CONTROL_LATENCY, ControlEvent, Port, World};
+use crate::world::{ActorEvent, CONTROL_LATENCY, ControlEvent, Port, World};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use work_queue::base::{Fault, Kind};
+use wq_base::{Fault, Kind};
+use wq_broker_model::method::ConnectionId;
+use wq_broker_model::{Power, Time};
+use wq_consumer::fleet::core::{Command, Duty, Notice, Outbound, StreamEvent};
 
 /// The longest time between a connection and joining the roster.
 const JOIN_DELAY: Duration = Duration::from_millis(200);

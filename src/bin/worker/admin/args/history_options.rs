@@ -3,9 +3,9 @@
 use super::batch::batch_id;
 use super::since::{Since, since};
 use crate::admin::{AdminAction, Filter, Period};
-use crate::observe::history_reader::Scope;
 use clap::{Args, Subcommand};
 use std::ffi::OsString;
+use wq_observer::observe::history_reader::Scope;
 
 #[derive(Args, Clone, Debug)]
 pub struct PeriodArgs {

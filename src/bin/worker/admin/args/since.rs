@@ -3,7 +3,7 @@
 use jiff::civil::{DateTime, Time};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp, ZonedDateTime};
-use work_queue::base::duration;
+use wq_base::duration;
 
 const SYNTAX_HINT: &str = "write a duration of at most a year, such as `2h`, or a time such as \
     `2026-01-31`, `22:00`, `2026-01-31 22:00` or `2026-01-31T22:00:00+01:00`";

@@ -3,15 +3,15 @@
 use super::batch::batch_id;
 use super::history_options::{HistoryCommand, PeriodArgs};
 use crate::admin::{
-    AdminAction, CancelSyntax, CancelTarget, Consent, OnUnknown, Refresh, Selection, Steering,
-    Terminator,
+    AdminAction, CancelSyntax, CancelTarget, Consent, Refresh, Selection, Steering, Terminator,
 };
-use crate::requests::Target;
 use clap::{Args, Subcommand, ValueHint};
 use std::ffi::OsString;
 use std::num::NonZeroU16;
-use work_queue::base::positive;
-use work_queue::task::ShortString;
+use wq_base::positive;
+use wq_observer::completion::core::OnUnknown;
+use wq_observer::requests::Target;
+use wq_queue::task::ShortString;
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum AdminCommand {

@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, Read as _};
 use uuid::Uuid;
-use work_queue::base::{Fault, Kind, strip_bom};
+use wq_base::{Fault, Kind, strip_bom};
 
 /// The maximum number of task IDs that are read from stdin. It is limited because every worker
 /// keeps all cancelled IDs in memory. A larger batch can be cancelled by its batch ID instead.

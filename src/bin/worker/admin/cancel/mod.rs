@@ -4,16 +4,16 @@ mod id_list;
 
 use super::config::Config;
 use super::recording::{store_and_broadcast, unconfirmed, worker_name};
-use crate::requests::Survey;
 use id_list::IdList;
 use serde_json::json;
 use std::time::{Duration, UNIX_EPOCH};
 use std::{io, thread};
-use work_queue::base::{Fault, Kind, counted, escape, interruptible};
-use work_queue::control::stream::Change;
-use work_queue::output::{Fields, Report};
-use work_queue::queues::Cancelled;
-use work_queue::task;
+use wq_base::output::{Fields, Report};
+use wq_base::{Fault, Kind, counted, escape, interruptible};
+use wq_observer::requests::Survey;
+use wq_queue::control::stream::Change;
+use wq_queue::queues::Cancelled;
+use wq_queue::task;
 
 /// The tasks that the user wants to cancel.
 #[derive(Clone, Debug)]

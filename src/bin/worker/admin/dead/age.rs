@@ -6,8 +6,8 @@ use super::session::Session;
 use crate::admin::config::Config;
 use crate::admin::status::columns::compact;
 use std::time::{Duration, Instant};
-use work_queue::base::Fault;
-use work_queue::output::Report;
+use wq_base::Fault;
+use wq_base::output::Report;
 
 /// The time limit for reading dead letters to find their ages. After it, no further batch is fetched.
 const READ_TIME: Duration = Duration::from_secs(1);

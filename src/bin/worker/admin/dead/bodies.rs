@@ -6,9 +6,9 @@ use super::pending::note_pending_retries;
 use super::session::Session;
 use crate::admin::config::Config;
 use std::io::{self, Write as _};
-use work_queue::base::{BOM, Fault, Kind, counted, escape};
-use work_queue::output::{Report, stdout_fault};
-use work_queue::task::{TRACE_CONTEXT, Task, headers};
+use wq_base::output::{Report, stdout_fault};
+use wq_base::{BOM, Fault, Kind, counted, escape};
+use wq_queue::task::{TRACE_CONTEXT, Task, headers};
 
 /// The byte that ends each task body in the output of `worker dead list --bodies`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

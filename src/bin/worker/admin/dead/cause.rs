@@ -1,7 +1,7 @@
 //! Describes why a task failed, as a pattern that is equal for all tasks that failed in the same way.
 
-use crate::stderr::error_line;
-use work_queue::task::{Task, headers};
+use wq_base::stderr::error_line;
+use wq_queue::task::{Task, headers};
 
 /// The text that replaces the task-specific parts of an error message, such as a file name, so that
 /// equal failures can be grouped.
@@ -237,7 +237,6 @@ fn skip_timestamp(text: &str) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fuzz;
     use proptest::prelude::*;
 
     fn cause(body: &str, stderr: &str) -> Cause {
@@ -295,7 +294,7 @@ mod tests {
     #[test]
     fn fuzz_a_cause_fits_its_own_pattern() {
         let text = "[a0-2é世x:./ ,\n]{0,30}";
-        fuzz::check(&(text, text), |(body, stderr)| {
+        wq_fuzz::check(&(text, text), |(body, stderr)| {
             let cause = cause(&body, &stderr);
             prop_assert!(cause.fits(&cause.pattern()));
             Ok(())

@@ -10,12 +10,12 @@
 use crossbeam_channel::never;
 use std::thread;
 use std::time::{Duration, Instant};
-use work_queue::amqp::{
+use wq_amqp::{
     AckToken, Channel, Connection, ConsumeOptions, ConsumerEvent, Consuming, Declared, Delivery,
     Properties,
 };
-use work_queue::base::{Fault, Kind};
-use work_queue::queues::QueueName;
+use wq_base::{Fault, Kind};
+use wq_queue::queues::QueueName;
 
 /// The memory budget for one batch of fetched dead letters. Each letter counts as its body and
 /// headers plus `MESSAGE_OVERHEAD`.

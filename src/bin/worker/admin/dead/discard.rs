@@ -5,8 +5,8 @@ use super::letters::Purpose;
 use super::session::Session;
 use crate::admin::config::{Config, Consent};
 use serde_json::json;
-use work_queue::base::{Fault, counted};
-use work_queue::output::Report;
+use wq_base::output::Report;
+use wq_base::{Fault, counted};
 
 /// The number of dead letters that are reported and then discarded in one step. If stdout fails, at
 /// most this many are reported as discarded although they stay in the queue.

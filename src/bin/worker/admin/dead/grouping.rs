@@ -6,9 +6,9 @@ use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
-use work_queue::base::{counted, escape};
-use work_queue::output::Fields;
-use work_queue::task::{Task, headers, line};
+use wq_base::output::Fields;
+use wq_base::{counted, escape};
+use wq_queue::task::{Task, headers, line};
 
 /// The maximum number of causes of failure that the text output shows. JSON output has all of them.
 pub(super) const MAX_CAUSES: usize = 20;

@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
 use std::time::{Duration, SystemTime};
-use work_queue::amqp::{AckToken, Delivery};
-use work_queue::output::{Fields, Report, insert_body};
-use work_queue::task::{Task, headers};
+use wq_amqp::{AckToken, Delivery};
+use wq_base::output::{Fields, Report, insert_body};
+use wq_queue::task::{Task, headers};
 
 /// How far a worker's clock may be ahead of ours for [`failed_since`] to still trust the failure times that it records.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
@@ -144,7 +144,7 @@ pub(super) fn emit(report: &mut Report, verb: &str, task: &Task, mut fields: Fie
 #[cfg(test)]
 mod tests {
     use super::*;
-    use work_queue::amqp::Properties;
+    use wq_amqp::Properties;
 
     fn letter(headers: &[(&str, &str)]) -> Task {
         let mut properties = Properties::persistent().with_id("report".to_owned());

@@ -3,12 +3,12 @@
 use super::cursor::Cursor;
 use super::letter::{Letter, Selection, failed_since};
 use std::time::SystemTime;
-use work_queue::amqp::{AckToken, Properties};
-use work_queue::base::{Fault, Kind, WhenInterrupted, counted, is_interrupted};
-use work_queue::output::Report;
-use work_queue::output::progress::SendBar;
-use work_queue::queues::QueueName;
-use work_queue::task::headers;
+use wq_amqp::{AckToken, Properties};
+use wq_base::output::Report;
+use wq_base::output::progress::SendBar;
+use wq_base::{Fault, Kind, WhenInterrupted, counted, is_interrupted};
+use wq_queue::queues::QueueName;
+use wq_queue::task::headers;
 
 /// Whether a command only reads the dead letters that it selects, or removes them from their queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,11 +7,11 @@ use super::session::Session;
 use super::summary::note_total;
 use crate::admin::config::Config;
 use crate::admin::status::terminal_size;
-use crate::stderr::visible_lines;
 use serde_json::json;
-use work_queue::base::{Fault, counted, escape};
-use work_queue::output::{Report, without_middle};
-use work_queue::task::{Task, headers};
+use wq_base::output::{Report, without_middle};
+use wq_base::stderr::visible_lines;
+use wq_base::{Fault, counted, escape};
+use wq_queue::task::{Task, headers};
 
 /// The number of lines of stderr that are shown per dead letter when several are listed on a terminal.
 const LAST_LINES: usize = 3;

@@ -4,11 +4,11 @@ use super::letter::Selection;
 use super::letters::Purpose;
 use super::session::Session;
 use crate::admin::config::Config;
-use work_queue::amqp::Properties;
-use work_queue::base::Fault;
-use work_queue::output::Report;
-use work_queue::queues::QueueName;
-use work_queue::task::headers;
+use wq_amqp::Properties;
+use wq_base::Fault;
+use wq_base::output::Report;
+use wq_queue::queues::QueueName;
+use wq_queue::task::headers;
 
 /// Checks, over its own connection, that a dead-letter queue holds only tasks that failed in the queue `work`.
 pub struct OwnerCheck<'a> {

@@ -4,11 +4,11 @@ use super::cause::Cause;
 use super::grouping::{CauseSummary, Group, Grouping};
 use crate::admin::config::Config;
 use crate::admin::history_view::{awaiting_retry, latest_failures};
-use crate::observe::{Observer, Snapshot};
-use crate::terms::{self, TASK, Term};
-use work_queue::base::counted;
-use work_queue::output::Report;
-use work_queue::task::Batches;
+use wq_base::output::Report;
+use wq_base::terms::{TASK, Term};
+use wq_base::{counted, terms};
+use wq_observer::observe::{Observer, Snapshot};
+use wq_queue::task::Batches;
 
 /// Returns why the tasks that wait for a retry have failed, the most frequent cause first. Returns `None` if the history
 /// cannot be read. With `lists`, only the tasks of the job's latest list count.

@@ -8,17 +8,18 @@ use crossbeam_channel::Receiver;
 use serde_json::json;
 use std::convert::Infallible;
 use std::time::{Duration, Instant, SystemTime};
-use work_queue::amqp::AckToken;
-use work_queue::base::{Fault, Kind, counted, is_interrupted};
-use work_queue::output::Report;
-use work_queue::publisher::core::{
-    self as publishing, Core, DeclaredBy, Input, Message, Notice, PublishOutcome, Scope, Sent, Size,
+use wq_amqp::AckToken;
+use wq_base::output::Report;
+use wq_base::{Fault, Kind, counted, is_interrupted};
+use wq_queue::publisher::core::{
+    Core, DeclaredBy, Input, Message, Notice, PublishOutcome, Scope, Sent, Size,
 };
-use work_queue::publisher::{
+use wq_queue::publisher::{
     Client, ConfirmHandler, ConnectionEvent, Content, Driver, MessageSource, WINDOW_BYTES,
+    core as publishing,
 };
-use work_queue::queues::{Destination, QueueType, Thoroughness, WorkQueue};
-use work_queue::task::{Task, headers};
+use wq_queue::queues::{Destination, QueueType, Thoroughness, WorkQueue};
+use wq_queue::task::{Task, headers};
 
 /// How long `worker dead replay` waits for the broker to confirm a task, or to become reachable, before it gives up.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);

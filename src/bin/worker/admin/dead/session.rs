@@ -4,14 +4,14 @@ use super::cursor::Cursor;
 use super::letter::Selection;
 use super::letters::{Letters, Purpose, Scope};
 use crate::admin::config::Config;
-use crate::observe::readers;
 use std::time::{Duration, Instant, SystemTime};
-use work_queue::amqp::connector::{Connector, RetryFor};
-use work_queue::amqp::{BrokerVersion, Channel, Connection, Declared, Properties};
-use work_queue::base::refusal::Mismatch;
-use work_queue::base::{Fault, Kind, jittered};
-use work_queue::output::Report;
-use work_queue::queues::{Declare, Destination, QueueName, QueueType, WorkQueue, inspect};
+use wq_amqp::connector::{Connector, RetryFor};
+use wq_amqp::{BrokerVersion, Channel, Connection, Declared, Properties};
+use wq_base::output::Report;
+use wq_base::refusal::Mismatch;
+use wq_base::{Fault, Kind, jittered};
+use wq_observer::observe::readers;
+use wq_queue::queues::{Declare, Destination, QueueName, QueueType, WorkQueue, inspect};
 
 /// How long the connection stays open after a signal, so that the broker can confirm replayed tasks
 /// and the dead letters can be acknowledged or requeued.

@@ -6,9 +6,8 @@ use super::letters::{Letters, Purpose};
 use super::pending::note_pending_retries;
 use super::session::Session;
 use crate::admin::config::Config;
-use crate::terms;
-use work_queue::base::{Fault, counted};
-use work_queue::output::Report;
+use wq_base::output::Report;
+use wq_base::{Fault, counted, terms};
 
 /// Prints the causes of the selected dead letters, the most frequent first.
 pub fn summarize(config: &Config, selection: &Selection, report: &mut Report) -> Result<(), Fault> {

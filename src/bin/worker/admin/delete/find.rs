@@ -2,11 +2,11 @@
 
 use crate::admin::config::Config;
 use crate::admin::dead::OwnerCheck;
-use crate::observe::DelayFinder;
-use work_queue::amqp::{Connection, Declared, ExchangeKind, QueueArguments, check_name};
-use work_queue::base::Fault;
-use work_queue::output::Report;
-use work_queue::queues::{
+use wq_amqp::{Connection, Declared, ExchangeKind, QueueArguments, check_name};
+use wq_base::Fault;
+use wq_base::output::Report;
+use wq_observer::observe::DelayFinder;
+use wq_queue::queues::{
     Auxiliary, Index, Lifetime, ObjectType, QueueName, ResultsName, inspect_all, inspect_briefly,
     inspect_work_queue,
 };

@@ -5,10 +5,10 @@
 
 use super::find::{Contents, Found};
 use crate::admin::config::Config;
-use crate::observe::DelayFinder;
-use work_queue::amqp::{Connection, Declared};
-use work_queue::base::{Fault, Kind, counted, escape};
-use work_queue::queues::{Auxiliary, QueueName, inspect_all, inspect_briefly};
+use wq_amqp::{Connection, Declared};
+use wq_base::{Fault, Kind, counted, escape};
+use wq_observer::observe::DelayFinder;
+use wq_queue::queues::{Auxiliary, QueueName, inspect_all, inspect_briefly};
 
 /// The message counts of a deleted queue.
 pub(super) struct Deletion {

@@ -7,10 +7,10 @@ use super::config::{Config, Consent};
 use find::{Contents, ExchangeOwnership, Found, exchange_ownership, find_queues};
 use guard::{Deletion, Guard};
 use serde_json::json;
-use work_queue::amqp::Connection;
-use work_queue::base::{Fault, Kind, counted, escape};
-use work_queue::output::Report;
-use work_queue::queues::{Auxiliary, ObjectType, QueueName};
+use wq_amqp::Connection;
+use wq_base::output::Report;
+use wq_base::{Fault, Kind, counted, escape};
+use wq_queue::queues::{Auxiliary, ObjectType, QueueName};
 
 /// Deletes the work queue with its auxiliary queues and exchanges. Without `--yes`, only lists them.
 pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Result<(), Fault> {

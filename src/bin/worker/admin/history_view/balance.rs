@@ -1,7 +1,7 @@
 //! Compares the history with the queue, to find the tasks that are in neither.
 
-use crate::observe::history_reader::{Accounts, Gap, Totals};
-use crate::observe::{Count, Snapshot};
+use wq_observer::observe::history_reader::{Accounts, Gap, Totals};
+use wq_observer::observe::{Count, Snapshot};
 
 pub struct Balance {
     pub totals: Totals,

@@ -1,12 +1,12 @@
 //! Reads the history incrementally, to give `worker status` the number of done tasks and the failures.
 
 use super::balance::Balance;
-use crate::observe::history_reader::{Gap, LatestFailures, Reader, Scope};
-use crate::observe::{Count, Snapshot};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
-use work_queue::amqp::Connection;
-use work_queue::queues::QueueName;
+use wq_amqp::Connection;
+use wq_observer::observe::history_reader::{Gap, LatestFailures, Reader, Scope};
+use wq_observer::observe::{Count, Snapshot};
+use wq_queue::queues::QueueName;
 
 /// How often to check whether a missing history stream has been created. The interval is long because each failed check
 /// leaves a line in the broker's log.

@@ -3,13 +3,13 @@
 use super::balance::Balance;
 use super::{Period, precise, read, time};
 use crate::admin::config::Config;
-use crate::stderr::{error_line, visible_lines};
 use humantime::{format_rfc3339_millis, format_rfc3339_seconds};
 use serde_json::json;
-use work_queue::base::{Fault, counted, escape};
-use work_queue::history::{Attempt, Header, Outcome, RecordedBody};
-use work_queue::output::{Fields, Report};
-use work_queue::task::line;
+use wq_base::output::{Fields, Report};
+use wq_base::stderr::{error_line, visible_lines};
+use wq_base::{Fault, counted, escape};
+use wq_queue::history::{Attempt, Header, Outcome, RecordedBody};
+use wq_queue::task::line;
 
 const LINES_PER_WRITE: u64 = 100;
 

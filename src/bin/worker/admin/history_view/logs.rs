@@ -5,19 +5,19 @@ use super::{Period, read};
 use crate::admin::config::Config;
 use crate::admin::status::columns::{self, Column, compact};
 use crate::admin::status::{task_label, terminal_size};
-use crate::observe::history_reader::Gap;
-use crate::requests::{RunningTask, WorkerStatus};
-use crate::stderr::visible_lines;
-use crate::terms::{TASK, Term};
 use serde_json::json;
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::time::Duration;
-use work_queue::base::{Fault, Kind, counted, escape, interruptible, now_ms};
-use work_queue::history::{Attempt, Header, Outcome, RecordedBody};
-use work_queue::output::{Fields, Report, stdout_fault};
-use work_queue::task::line;
+use wq_base::output::{Fields, Report, stdout_fault};
+use wq_base::stderr::visible_lines;
+use wq_base::terms::{TASK, Term};
+use wq_base::{Fault, Kind, counted, escape, interruptible, now_ms};
+use wq_observer::observe::history_reader::Gap;
+use wq_observer::requests::{RunningTask, WorkerStatus};
+use wq_queue::history::{Attempt, Header, Outcome, RecordedBody};
+use wq_queue::task::line;
 
 /// The maximum number of tasks that are listed on a terminal if several match the search. The latest are shown.
 const MAX_LISTED: usize = 15;

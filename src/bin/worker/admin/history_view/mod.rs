@@ -23,21 +23,21 @@ pub(super) use summary::summarize;
 
 use super::config::Config;
 use super::stats_poller::StatsPoller;
-use crate::completion::core::Outages;
-use crate::completion::display_snapshot;
-use crate::observe::history_reader::{Gap, Reader, Scope};
-use crate::observe::{Observer, Snapshot};
-use crate::requests::WorkerStatus;
 use balance::Balance;
 use std::cell::RefCell;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
-use work_queue::amqp::Connection;
-use work_queue::amqp::connector::RetryFor;
-use work_queue::base::{Fault, Kind, refusal};
-use work_queue::history::{Attempt, Header};
-use work_queue::output::Report;
-use work_queue::task::Batches;
+use wq_amqp::Connection;
+use wq_amqp::connector::RetryFor;
+use wq_base::output::Report;
+use wq_base::{Fault, Kind, refusal};
+use wq_observer::completion::core::Outages;
+use wq_observer::completion::display_snapshot;
+use wq_observer::observe::history_reader::{Gap, Reader, Scope};
+use wq_observer::observe::{Observer, Snapshot};
+use wq_observer::requests::WorkerStatus;
+use wq_queue::history::{Attempt, Header};
+use wq_queue::task::Batches;
 
 /// How long to wait for history records that running workers have not written yet. The history is
 /// read again every `CATCH_UP_INTERVAL`.

@@ -2,13 +2,13 @@
 
 use super::{Period, read};
 use crate::admin::config::Config;
-use crate::observe::history_reader::{Reader, Scope};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
-use work_queue::base::Fault;
-use work_queue::history::{Attempt, Header, Outcome};
-use work_queue::output::Report;
-use work_queue::task::Batches;
+use wq_base::Fault;
+use wq_base::output::Report;
+use wq_observer::observe::history_reader::{Reader, Scope};
+use wq_queue::history::{Attempt, Header, Outcome};
+use wq_queue::task::Batches;
 
 /// Passes every attempt in the job's history to `on_attempt`, waiting briefly for records that running workers have not
 /// written yet.

@@ -3,7 +3,7 @@
 
 use super::span::Span;
 use std::collections::HashMap;
-use work_queue::history::Attempt;
+use wq_queue::history::Attempt;
 
 /// The time span of each batch, from the sending of its first task to the end of its last attempt.
 #[derive(Default)]

@@ -3,14 +3,14 @@
 use super::list::{Filter, Selector};
 use super::{read, time};
 use crate::admin::config::Config;
-use crate::stderr::error_line;
 use csv::{QuoteStyle, StringRecord, WriterBuilder};
 use humantime::format_rfc3339_millis;
 use std::collections::HashMap;
 use std::io;
-use work_queue::base::{Fault, escape};
-use work_queue::history::{Attempt, Header};
-use work_queue::output::{Report, stdout_fault};
+use wq_base::output::{Report, stdout_fault};
+use wq_base::stderr::error_line;
+use wq_base::{Fault, escape};
+use wq_queue::history::{Attempt, Header};
 
 const COLUMNS: [&str; 15] = [
     "body",

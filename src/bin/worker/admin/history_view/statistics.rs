@@ -3,7 +3,7 @@
 use super::runs::Runs;
 use super::span::Span;
 use std::collections::BTreeMap;
-use work_queue::history::{Attempt, Header, Outcome};
+use wq_queue::history::{Attempt, Header, Outcome};
 
 const SLOWEST_TASKS: usize = 5;
 

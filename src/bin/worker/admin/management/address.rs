@@ -4,7 +4,7 @@ use percent_encoding::percent_decode_str;
 use std::borrow::Cow;
 use std::fmt;
 use url::Url;
-use work_queue::base::{Fault, Kind, Password, Scheme};
+use wq_base::{Fault, Kind, Password, Scheme};
 
 /// The URL of the management API, with optional credentials.
 #[derive(Clone, Debug)]

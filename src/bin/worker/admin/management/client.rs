@@ -10,8 +10,8 @@ use std::time::Instant;
 use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{Connector as _, TcpConnector};
 use ureq::{Agent, Error};
-use work_queue::amqp::Tls;
-use work_queue::base::{Fault, Kind, Password, escape};
+use wq_amqp::Tls;
+use wq_base::{Fault, Kind, Password, escape};
 
 /// The size limit of a response body. The description of one queue takes a kilobyte, or a few kilobytes with a policy
 /// and arguments.

@@ -9,16 +9,16 @@ mod tls;
 
 pub use address::Address;
 
-use crate::observe::QueueStats;
 use client::{Client, TIMED_OUT};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use std::time::{Duration, Instant};
-use work_queue::amqp::OpenOptions;
-use work_queue::base::{
+use wq_amqp::OpenOptions;
+use wq_base::{
     AuthMechanism, Endpoint, Fault, Kind, Password, WhenInterrupted, escape, run_with_timeout,
 };
-use work_queue::queues::QueueName;
+use wq_observer::observe::QueueStats;
+use wq_queue::queues::QueueName;
 
 /// The total time allowed for all HTTP requests that fetch the counts of one queue.
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -11,7 +11,7 @@ use ureq::unversioned::transport::{
     Buffers, ConnectionDetails, Connector, Either, LazyBuffers, NextTimeout, Transport,
     TransportAdapter,
 };
-use work_queue::amqp::{Peer, Tls};
+use wq_amqp::{Peer, Tls};
 
 /// Wraps a TCP connection in TLS if the URL's scheme requires it.
 #[derive(Debug)]

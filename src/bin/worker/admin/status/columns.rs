@@ -3,8 +3,8 @@
 use console::{Alignment, measure_text_width, pad_str};
 use std::time::Duration;
 use unicode_width::UnicodeWidthChar as _;
-use work_queue::base::escape;
-use work_queue::output::{without_end, without_middle};
+use wq_base::escape;
+use wq_base::output::{without_end, without_middle};
 
 const GAP: &str = "  ";
 

@@ -4,11 +4,11 @@
 use super::columns::compact;
 use super::task_table::task_label;
 use super::view::View;
-use crate::observe::Count;
-use crate::requests::FailedAttempt;
 use std::time::Duration;
-use work_queue::base::escape;
-use work_queue::output::without_middle;
+use wq_base::escape;
+use wq_base::output::without_middle;
+use wq_observer::observe::Count;
+use wq_observer::requests::FailedAttempt;
 
 /// Returns a line with the number of failed attempts, and two lines for each of the latest `max_errors` failures.
 /// Returns no lines if no failure is known.

@@ -2,9 +2,9 @@
 
 use super::view::View;
 use crate::admin::not_obeying;
-use crate::requests::{FailedAttempt, RunningTask, WorkerStatus};
 use serde_json::json;
-use work_queue::output::Fields;
+use wq_base::output::Fields;
+use wq_observer::requests::{FailedAttempt, RunningTask, WorkerStatus};
 
 /// Returns the fields of the status event. A count that is not exact is `null`, and has a lower bound in `at_least`.
 pub fn fields(view: &View) -> Fields {

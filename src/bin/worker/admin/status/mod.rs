@@ -23,9 +23,9 @@ use std::io;
 pub(super) use task_table::task_label;
 use tracker::Tracker;
 use view::View;
-use work_queue::base::{Fault, is_interrupted};
-use work_queue::output::Report;
-use work_queue::output::progress::is_in_background;
+use wq_base::output::Report;
+use wq_base::output::progress::is_in_background;
+use wq_base::{Fault, is_interrupted};
 
 const CURSOR_HOME: &str = "\x1b[H";
 const ERASE_LINE_END: &str = "\x1b[K";

@@ -13,11 +13,11 @@ use console::measure_text_width;
 use std::fmt::Write as _;
 use std::thread;
 use std::time::{Duration, Instant};
-use work_queue::amqp::connector::RetryFor;
-use work_queue::base::{InterruptHandle, interrupt_handle, spawn};
-use work_queue::output::progress::JobBar;
-use work_queue::output::{Report, Verbosity, without_end, without_middle};
-use work_queue::task::line;
+use wq_amqp::connector::RetryFor;
+use wq_base::output::progress::JobBar;
+use wq_base::output::{Report, Verbosity, without_end, without_middle};
+use wq_base::{InterruptHandle, interrupt_handle, spawn};
+use wq_queue::task::line;
 
 /// The delay before the progress bar is first drawn. Earlier figures would be meaningless, because
 /// no worker has connected yet.

@@ -1,12 +1,12 @@
 //! What `worker status --watch` remembers between updates, such as the workers that no longer reply.
 
 use crate::admin::history_view::Recorded;
-use crate::observe::history_reader::LatestFailures;
-use crate::observe::{Count, Snapshot};
-use crate::requests::{FailedAttempt, WorkerState, WorkerStatus};
 use std::collections::{HashMap, HashSet};
 use std::time::Instant;
-use work_queue::base::now_ms;
+use wq_base::now_ms;
+use wq_observer::observe::history_reader::LatestFailures;
+use wq_observer::observe::{Count, Snapshot};
+use wq_observer::requests::{FailedAttempt, WorkerState, WorkerStatus};
 
 /// A worker's latest reply.
 pub struct LastReply {

@@ -1,7 +1,7 @@
 //! Finds the workers that are much slower than the rest.
 
-use crate::observe::Snapshot;
-use crate::requests::{WorkerState, WorkerStatus};
+use wq_observer::observe::Snapshot;
+use wq_observer::requests::{WorkerState, WorkerStatus};
 
 /// A worker is slow if its speed is at most this fraction of the median speed.
 const SLOW_SHARE: f64 = 0.6;

@@ -4,11 +4,11 @@ use super::columns::{self, Column, compact};
 use super::layout::Layout;
 use super::view::View;
 use super::worker_table::address;
-use crate::requests::{RunningTask, WorkerStatus};
 use console::measure_text_width;
 use serde_json::Value;
 use std::time::Duration;
-use work_queue::base::escape;
+use wq_base::escape;
+use wq_observer::requests::{RunningTask, WorkerStatus};
 
 /// Returns the table of the oldest running tasks, with at most `max_rows` rows. Task IDs get a column if the table then
 /// still fits the width. Otherwise each ID is printed below its row or, with `--watch`, omitted.

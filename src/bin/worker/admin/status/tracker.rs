@@ -5,13 +5,13 @@ use super::view::View;
 use crate::admin::config::Config;
 use crate::admin::history_view::{Follower, Recorded};
 use crate::admin::stats_poller::StatsPoller;
-use crate::completion::core::Outages;
-use crate::completion::display_snapshot;
-use crate::observe::{Observer, Poller, Senders, Snapshot};
 use std::time::Instant;
-use work_queue::amqp::Connection;
-use work_queue::base::Fault;
-use work_queue::output::Report;
+use wq_amqp::Connection;
+use wq_base::Fault;
+use wq_base::output::Report;
+use wq_observer::completion::core::Outages;
+use wq_observer::completion::display_snapshot;
+use wq_observer::observe::{Observer, Poller, Senders, Snapshot};
 
 pub struct Tracker<'a> {
     config: &'a Config,

@@ -1,11 +1,11 @@
 //! The figures that both the text and the JSON form of a status show.
 
 use super::seen_workers::SeenWorkers;
-use crate::observe::Snapshot;
-use crate::requests::{RunningTask, WorkerStatus};
 use std::cmp::Reverse;
 use std::time::Duration;
-use work_queue::queues::QueueName;
+use wq_observer::observe::Snapshot;
+use wq_observer::requests::{RunningTask, WorkerStatus};
+use wq_queue::queues::QueueName;
 
 pub struct View<'a> {
     pub queue: &'a QueueName,

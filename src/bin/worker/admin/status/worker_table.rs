@@ -4,10 +4,10 @@ use super::columns::{self, Column, TABLE_OVERHEAD, compact};
 use super::layout::Layout;
 use super::speed::TypicalSpeed;
 use super::view::View;
-use crate::requests::{WorkerState, WorkerStatus};
 use anstyle::Style;
 use std::collections::BTreeMap;
-use work_queue::base::escape;
+use wq_base::escape;
+use wq_observer::requests::{WorkerState, WorkerStatus};
 
 /// The maximum number of distinct worker errors that `worker status --watch` shows above the table
 /// of workers. Each takes at most `LINES_PER_ERROR` lines.

@@ -1,24 +1,24 @@
 //! The options that describe the command and how it receives its task.
 
 use super::failures::exit_code;
-use crate::output_file::{ExtraFiles, OutputSettings};
-use crate::slots::{
-    CommandConfig, EnvironmentConfig, Mode, Protocol, Shell, TimeLimits, find_program,
-    is_task_variable,
-};
-use crate::template::{
-    Arguments, CommandDisplay, Evaluation, Line, OutputTemplate, ScriptMistake, Syntax,
-    literal_placeholder_hints, script_mistake, unreplaced_out_warning,
-};
-use crate::transfer::{Client, OutputUse, TransferSettings};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, ValueHint};
 use std::ffi::OsString;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
-use work_queue::base::{Fault, Kind, duration};
 use work_queue::cli::{Choices, Common};
+use wq_base::{Fault, Kind, duration};
+use wq_files::output_file::{ExtraFiles, OutputSettings};
+use wq_files::transfer::{Client, OutputUse, TransferSettings};
+use wq_slots::{
+    CommandConfig, EnvironmentConfig, Mode, Protocol, Shell, TimeLimits, find_program,
+    is_task_variable,
+};
+use wq_template::{
+    Arguments, CommandDisplay, Evaluation, Line, OutputTemplate, ScriptMistake, Syntax,
+    literal_placeholder_hints, script_mistake, unreplaced_out_warning,
+};
 
 const EXTRA_FILES_ACTIONS: Choices<ExtraFiles> = Choices(&[
     (ExtraFiles::Keep, "keep", ""),

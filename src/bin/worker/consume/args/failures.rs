@@ -1,10 +1,10 @@
 //! The options that control what happens to failed tasks.
 
-use crate::consumer::core::{BreakerMode, FailurePolicy, OnFailure};
 use clap::Args;
 use std::time::Duration;
-use work_queue::base::{duration, duration_in};
 use work_queue::cli::Choices;
+use wq_base::{duration, duration_in};
+use wq_consumer::core::{BreakerMode, FailurePolicy, OnFailure};
 
 const FAILURE_ACTIONS: Choices<OnFailure> = Choices(&[
     (

@@ -4,9 +4,9 @@
 //! to the hosts.
 
 use super::WorkerArgs;
-use crate::consumer::concurrency;
 use work_queue::cli::GivenOption;
-use work_queue::queues::QueueName;
+use wq_consumer::concurrency;
+use wq_queue::queues::QueueName;
 
 /// The `--concurrency` of one slot per CPU. Each host counts its own CPUs.
 const ALL_CPUS: &str = "100%";

@@ -1,12 +1,12 @@
 //! Converts the options of `worker -S` to the launcher's configuration.
 
 use super::WorkerArgs;
-use crate::ssh::{BrokerAccess, LaunchConfig};
 use std::ffi::OsString;
-use work_queue::amqp::connector::RetryFor;
-use work_queue::base::{Fault, Kind};
 use work_queue::cli::{Common, GivenOption};
-use work_queue::output::Report;
+use wq_amqp::connector::RetryFor;
+use wq_base::output::Report;
+use wq_base::{Fault, Kind};
+use wq_ssh::{BrokerAccess, LaunchConfig};
 
 /// The options of `worker -S` that are not passed on unchanged to the workers on the hosts.
 const LAUNCHER_OPTIONS: &str = "sshlogin sshloginfile workdir env url password-file cacert color";

@@ -7,16 +7,16 @@ mod launch;
 mod remote;
 mod work;
 
-use crate::observe::JobQueues;
-use crate::sink::Hosted;
 use clap::Args;
 pub use command::CommandArgs;
 pub use remote::{HOST_LIST_TIP, RemoteArgs, workdir};
 pub use work::WorkArgs;
-use work_queue::amqp::connector::RetryFor;
-use work_queue::base::Fault;
 use work_queue::cli::{Common, GivenOption};
-use work_queue::output::Report;
+use wq_amqp::connector::RetryFor;
+use wq_base::Fault;
+use wq_base::output::Report;
+use wq_observer::observe::JobQueues;
+use wq_slots::sink::Hosted;
 
 #[derive(Args, Debug)]
 pub struct WorkerArgs {

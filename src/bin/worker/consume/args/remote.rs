@@ -1,10 +1,10 @@
 //! The options of `worker -S`.
 
-use crate::ssh::{Host, HostList, merged};
 use clap::{ArgGroup, Args, ValueHint};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use work_queue::base::{Fault, Kind, read_bounded, strip_bom};
+use wq_base::{Fault, Kind, read_bounded, strip_bom};
+use wq_ssh::{Host, HostList, merged};
 
 /// The advice that is shown if the hosts after `-S` were given as several words instead of one.
 pub const HOST_LIST_TIP: &str = "-S takes one word; write -S node1,node2 or -S 'node[1-3]'";

@@ -1,24 +1,24 @@
 //! The options that control how tasks are consumed and when the worker exits.
 
 use super::failures::FailureArgs;
-use crate::consumer::core::{
-    Ack, BreakerMode, ExitSettings, OnFailure, PrefetchMode, Settings, watcher_id,
-};
-use crate::consumer::{
-    Config, HostLimits, ListenAddress, MinMemory, Role, concurrency, max_load, min_memory,
-};
-use crate::sink::Hosted;
-use crate::slots::TaskCommand;
-use crate::ssh::SupervisorSettings;
 use clap::Args;
 use std::hash::{BuildHasher as _, RandomState};
 use std::num::{NonZeroU16, NonZeroU64};
 use std::time::{Duration, UNIX_EPOCH};
-use work_queue::amqp::Prefetch;
-use work_queue::amqp::connector::{Connector, RetryFor};
-use work_queue::base::{Fault, Kind, duration, milliseconds, positive};
 use work_queue::cli::{Choices, Common};
-use work_queue::queues::{QueueName, ReplyPolicy};
+use wq_amqp::Prefetch;
+use wq_amqp::connector::{Connector, RetryFor};
+use wq_base::{Fault, Kind, duration, milliseconds, positive};
+use wq_consumer::core::{
+    Ack, BreakerMode, ExitSettings, OnFailure, PrefetchMode, Settings, watcher_id,
+};
+use wq_consumer::{
+    Config, HostLimits, ListenAddress, MinMemory, Role, concurrency, max_load, min_memory,
+};
+use wq_queue::queues::{QueueName, ReplyPolicy};
+use wq_slots::TaskCommand;
+use wq_slots::sink::Hosted;
+use wq_ssh::SupervisorSettings;
 
 const ACK_MODES: Choices<Ack> = Choices(&[
     (Ack::After, "after", "After the work"),

@@ -3,21 +3,22 @@
 use super::destination;
 use super::store::{Job, Store, file_name};
 use super::whole_line::whole_line;
-use crate::broker::ownership::check_state_owner;
-use crate::observe::JobQueues;
+use crate::admin;
 use crate::run::line::call::BrokerOptions;
 use crate::run::line::name::Name;
 use crate::run::line::scope::{Scope, within};
-use crate::{admin, broker as private};
 use std::time::Duration;
-use work_queue::amqp::connector::{Connector, RetryFor};
-use work_queue::amqp::{Connection, Route};
-use work_queue::base::{
+use work_queue::cli::{Common, GivenOption, without_password};
+use wq_amqp::connector::{Connector, RetryFor};
+use wq_amqp::{Connection, Route};
+use wq_base::output::Report;
+use wq_base::{
     Endpoint, Fault, Kind, Scheme, WhenInterrupted, quoted, request_stop, split_urls, state_home,
 };
-use work_queue::cli::{Common, GivenOption, without_password};
-use work_queue::output::Report;
-use work_queue::queues::{Declare, QueueName, WorkQueue};
+use wq_observer::observe::JobQueues;
+use wq_private_broker as private;
+use wq_private_broker::ownership::check_state_owner;
+use wq_queue::queues::{Declare, QueueName, WorkQueue};
 
 /// The minimum time for which a failed request is retried on the private broker (the RabbitMQ server that this program
 /// starts itself), so that the broker has time to restart.

@@ -1,6 +1,5 @@
 //! Records where a job's output was written, and warns if that output may have been lost.
 
-use super::ledger::Totals;
 use super::record::word::{Word, display};
 use super::store::Job;
 use rustix::fs::{OFlags, fcntl_getfl, fstat};
@@ -9,8 +8,9 @@ use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::{fs, io};
-use work_queue::base::{counted, quoted, replace_file};
-use work_queue::output::{Report, is_stdout_piped, stdout_file};
+use wq_base::output::{Report, is_stdout_piped, stdout_file};
+use wq_base::{counted, quoted, replace_file};
+use wq_ledger::Totals;
 
 const FILE: &str = "stdout.json";
 

@@ -12,8 +12,8 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{self, Path, PathBuf};
 use std::process::Command;
 use std::{env, io};
-use work_queue::base::{CONCEALED, Fault, Kind, working_directory};
 use work_queue::cli::{Common, GivenOption};
+use wq_base::{CONCEALED, Fault, Kind, working_directory};
 
 /// Replaces this process with a new instance of this program in the working directory of `job`, so that the job's
 /// commands inherit the right `PWD`. The new arguments are `call` (such as `run --resume=NAME`), then the `given`

@@ -1,15 +1,15 @@
 //! Checks an input that a host names under `--transfer` against what the job has recorded of its list. Hosts can send
 //! tasks, so a task alone proves nothing.
 
-use super::ledger::DigestFile;
-use super::ledger::matching::digest_of;
 use super::outputs::ClaimedPositions;
 use super::store::Job;
-use crate::transfer::{InputCheck, JobList, ListedInput, Listing};
 use std::io;
 use std::path::PathBuf;
 use std::sync::Mutex;
-use work_queue::base::lock;
+use wq_base::lock;
+use wq_files::transfer::{InputCheck, JobList, ListedInput, Listing};
+use wq_ledger::DigestFile;
+use wq_ledger::matching::digest_of;
 
 struct RecordedList {
     directory: PathBuf,

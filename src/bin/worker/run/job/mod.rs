@@ -4,7 +4,7 @@
 //!
 //! - `store`: the directory of a broker's jobs, and the lock of each job.
 //! - `record`: a job's command, options and state.
-//! - [`ledger`]: the outcome of each input.
+//! - [`wq_ledger`]: the outcome of each input.
 //! - `outputs`: which input owns each file of `--output`.
 //! - `destination`: where the job's stdout went.
 //!
@@ -22,7 +22,6 @@ pub(super) mod broker;
 pub(super) mod cleanup;
 pub(super) mod destination;
 pub(super) mod directory;
-pub mod ledger;
 pub(super) mod list;
 pub(super) mod listing;
 pub(super) mod lookup;

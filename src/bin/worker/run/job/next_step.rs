@@ -4,10 +4,10 @@ use super::broker::{Broker, admin_config, with_connection};
 use super::progress::figures::{Figures, JobStatus};
 use super::store::Job;
 use crate::admin;
-use crate::observe::Leftovers;
-use work_queue::amqp::connector::Connector;
-use work_queue::base::counted;
-use work_queue::output::Report;
+use wq_amqp::connector::Connector;
+use wq_base::counted;
+use wq_base::output::Report;
+use wq_observer::observe::Leftovers;
 
 /// Says why `job` has stopped and how to continue it, unless it is running or has ended.
 pub(super) fn note(job: &Job, figures: Figures, has_queue: bool, broker: &Broker, report: &Report) {

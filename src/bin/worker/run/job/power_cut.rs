@@ -1,13 +1,13 @@
 //! Repairs the output file of a job whose machine went down during a run, and tells the user what runs again.
 
-use super::ledger::{Checkpoint, Journal};
 use super::store::Job;
 use std::fmt::Write as _;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
-use work_queue::output::Report;
+use wq_base::output::Report;
+use wq_ledger::{Checkpoint, Journal};
 
 const BLOCK_SIZE: u64 = 64 * 1024;
 

@@ -2,7 +2,7 @@
 
 use super::record::word::display;
 use super::store::Job;
-use work_queue::base::working_directory;
+use wq_base::working_directory;
 
 /// Returns a `worker run --resume` command line that repeats the command and the input list of `job`. Returns `None` if
 /// the job has not stored the hashes of its inputs, without which that line cannot skip finished inputs. The line

@@ -23,18 +23,18 @@ use crate::consume;
 
 use crate::admin::{self, ProgressDisplay};
 use crate::consume::JobEnd;
-use crate::terms;
 use sink::{PrintingSink, Results};
 use std::cell::RefCell;
+use wq_base::terms;
 
 use watch::Sequel;
-use work_queue::base::{
+use work_queue::cli::{Common, GivenOption};
+use wq_base::output::Report;
+use wq_base::{
     ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, keep_hangup_ignored, on_signal,
     working_directory,
 };
-use work_queue::cli::{Common, GivenOption};
-use work_queue::output::Report;
-use work_queue::queues::QueueName;
+use wq_queue::queues::QueueName;
 
 /// The categories of options that the user may give with `worker --job`. All other options come from the job.
 const FREE: [Scope; 5] = [

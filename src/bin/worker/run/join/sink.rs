@@ -9,16 +9,16 @@ use crate::run::job::store::Job;
 use crate::run::line::options::RunOptions;
 use crate::run::reporting::stdout;
 use crate::run::reporting::tally::Tally;
-use crate::sink::{
-    Halt, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
-    WantedFiles,
-};
-use crate::transfer::InputCheck;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::cell::RefCell;
 use std::ops::Range;
-use work_queue::base::{Fault, InterruptHandle, Kind, WhenInterrupted, interrupt_handle};
-use work_queue::output::{Report, Verbosity, stdout_fault};
+use wq_base::output::{Report, Verbosity, stdout_fault};
+use wq_base::{Fault, InterruptHandle, Kind, WhenInterrupted, interrupt_handle};
+use wq_files::transfer::InputCheck;
+use wq_slots::sink::{
+    Halt, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
+    WantedFiles,
+};
 
 pub struct PrintingSink<'a> {
     job: Job,

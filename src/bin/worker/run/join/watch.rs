@@ -2,15 +2,15 @@
 //! resumed meanwhile.
 
 use crate::consume::JobEnd;
-use crate::run::job::ledger::DigestFile;
 use crate::run::job::progress::added_workers::AddedWorkers;
 use crate::run::job::record::Record;
 use crate::run::job::store::Job;
-use crate::sink::{Halt, Notice};
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
-use work_queue::base::{Fault, WhenInterrupted, sleep_until, spawn};
-use work_queue::output::{Report, Verbosity};
+use wq_base::output::{Report, Verbosity};
+use wq_base::{Fault, WhenInterrupted, sleep_until, spawn};
+use wq_ledger::DigestFile;
+use wq_slots::sink::{Halt, Notice};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 

@@ -11,10 +11,10 @@ use clap::{Arg, ArgAction, Args, Command, ValueHint, value_parser};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
-use work_queue::base::duration;
 use work_queue::cli::GivenOption;
 use work_queue::new_task::NewTaskArgs;
-use work_queue::queues::QueueName;
+use wq_base::duration;
+use wq_queue::queues::QueueName;
 
 const USAGE: &str = "worker run [OPTIONS] COMMAND [ARG]... ::: INPUT...
        worker run [OPTIONS] COMMAND [ARG]... < LIST

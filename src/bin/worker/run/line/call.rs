@@ -7,10 +7,10 @@ use super::work::Work;
 use crate::consume::WorkerArgs;
 use clap::Args;
 use std::path::PathBuf;
-use work_queue::amqp::connector::RetryFor;
-use work_queue::base::{Fault, Kind};
 use work_queue::cli::{Common, GivenOption, parse_options};
-use work_queue::queues::QueueName;
+use wq_amqp::connector::RetryFor;
+use wq_base::{Fault, Kind};
+use wq_queue::queues::QueueName;
 
 /// The exit codes with which a shell reports a program that is unusable or missing.
 const NO_PROGRAM_CODES: [u8; 2] = [126, 127];

@@ -8,11 +8,11 @@ use super::name::{Name, is_one_of};
 use super::scope::{Scope, within};
 use super::work::Work;
 use crate::consume::CommandArgs;
-use crate::slots::{exported_function, find_program};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 use work_queue::cli::parse_options;
+use wq_slots::{exported_function, find_program};
 
 /// Commands that only a shell has.
 const BUILTINS: &str = ". [[ ! case cd command declare eval exec exit export for if let read set source \

@@ -1,16 +1,16 @@
 //! `--dry-run`: prints the commands of a job, without a broker.
 
 use super::plan::Plan;
-use crate::output_file::{OutputSettings, Target};
 use crate::run::job::outputs::Owners;
-use crate::template::{CommandDisplay, Input};
 use std::collections::VecDeque;
 use std::env;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::Path;
-use work_queue::base::{ExitCode, Fault, Kind, escape};
-use work_queue::new_task::ListRecord;
-use work_queue::output::stdout_fault;
+use wq_base::output::stdout_fault;
+use wq_base::{ExitCode, Fault, Kind, escape};
+use wq_files::output_file::{OutputSettings, Target};
+use wq_sender::ListRecord;
+use wq_template::{CommandDisplay, Input};
 
 /// Prints the command that would run for each input in `records`, except for inputs whose `--output` file is up to
 /// date.

@@ -4,8 +4,8 @@ use super::args::RunArgs;
 use super::request::{Form, RunRequest, is_separator};
 use super::spellings::is_program;
 use std::ffi::{OsStr, OsString};
-use work_queue::base::{escape, quoted};
-use work_queue::queues::QueueName;
+use wq_base::{escape, quoted};
+use wq_queue::queues::QueueName;
 
 /// The result of parsing a command line as `worker run`. The error is `true` for a usage error, and `false` if the line
 /// asks for something else, such as help.

@@ -5,7 +5,8 @@ use super::request::{RunRequest, is_separator};
 use super::scope::{Scope, within};
 use std::ffi::OsString;
 use work_queue::cli::{GivenOption, parse_options};
-use work_queue::new_task::{CombinedList, Link, NewTaskArgs, ValueSource};
+use work_queue::new_task::NewTaskArgs;
+use wq_sender::{CombinedList, Link, ValueSource};
 
 /// Returns the command of `request`, and the lists of `-a`, `:::` and `::::` in GNU parallel's order.
 pub fn split(request: &RunRequest) -> Result<(&[OsString], Vec<CombinedList>), String> {

@@ -1,11 +1,11 @@
 //! The options that only `worker run` has, such as `--tag` and `--halt`. They are stored in the job's record.
 
-use crate::sink::{JobSettings, Live, WantedFiles};
-use crate::template::Tag;
 use clap::Args;
 use work_queue::cli::{GivenOption, parse_options};
-use work_queue::new_task::{Halt, HaltMode};
-use work_queue::task::Batches;
+use wq_queue::task::Batches;
+use wq_sender::{Halt, HaltMode};
+use wq_slots::sink::{JobSettings, Live, WantedFiles};
+use wq_template::Tag;
 
 #[derive(Args, Clone, Debug)]
 pub struct RunOptions {

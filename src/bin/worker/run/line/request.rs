@@ -7,7 +7,7 @@ use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 use work_queue::cli::{GivenOption, QUEUE_TYPES};
-use work_queue::queues::{Declare, QueueName, QueueType, WorkQueue};
+use wq_queue::queues::{Declare, QueueName, QueueType, WorkQueue};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {

@@ -3,11 +3,11 @@
 use super::advice;
 use super::name::{Name, is_one_of};
 use crate::consume::workdir;
-use crate::consumer::concurrency;
-use crate::slots::{exported_function, find_program};
 use clap::{Arg, value_parser};
 use std::ffi::{OsStr, OsString};
 use work_queue::cli::GivenOption;
+use wq_consumer::concurrency;
+use wq_slots::{exported_function, find_program};
 
 /// The number of commands that run at once with `-j 0`. In GNU parallel, `-j 0` means as many as possible, which is
 /// about this number under the usual limit on open files.

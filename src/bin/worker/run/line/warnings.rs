@@ -4,11 +4,11 @@ use super::command::functions_in;
 use super::name::Name;
 use super::work::Work;
 use crate::consume::CommandArgs;
-use crate::slots::exported_function;
-use crate::template::is_shell;
 use std::path::Path;
-use work_queue::base::escape;
-use work_queue::new_task::{CombinedList, ValueSource};
+use wq_base::escape;
+use wq_sender::{CombinedList, ValueSource};
+use wq_slots::exported_function;
+use wq_template::is_shell;
 
 /// Options whose value is a separator, as in `cut -d ';'`.
 const SEPARATOR_OPTIONS: [&str; 3] = ["-d", "-F", "-t"];

@@ -1,10 +1,10 @@
 //! Collects the inputs that have failed in this run of a job, and describes them for the final summary.
 
 use crate::admin::CauseSummary;
-use crate::sink::Failure;
 use std::collections::{BTreeMap, HashMap};
-use work_queue::base::counted;
-use work_queue::output::without_middle;
+use wq_base::counted;
+use wq_base::output::without_middle;
+use wq_slots::sink::Failure;
 
 /// The maximum number of failure causes that the final summary lists, so that it fits on a screen.
 const MAX_CAUSES: usize = 4;

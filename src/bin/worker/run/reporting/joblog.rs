@@ -3,16 +3,17 @@
 use crate::consume::CommandArgs;
 use crate::run::job::record::Record;
 use crate::run::job::record::word::Word;
-use crate::sink::Attempt;
-use crate::template::{CommandDisplay, Input};
 use std::fs::OpenOptions;
 use std::io;
 use std::path::{self, Path, PathBuf};
-use work_queue::base::{Fault, Kind, escape};
 use work_queue::cli::without_password;
-use work_queue::new_task::joblog::{self, LogMode, Row};
-use work_queue::output::Report;
-use work_queue::task::TaskBody;
+use wq_base::output::Report;
+use wq_base::{Fault, Kind, escape};
+use wq_queue::task::TaskBody;
+use wq_sender::joblog;
+use wq_sender::joblog::{LogMode, Row};
+use wq_slots::sink::Attempt;
+use wq_template::{CommandDisplay, Input};
 
 pub struct JobLog {
     file: joblog::JobLog,

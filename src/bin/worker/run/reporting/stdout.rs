@@ -1,9 +1,9 @@
 //! Writes the tasks' outputs to stdout. As far as possible, each output is written whole or not at all.
 
-use crate::run::job::ledger::format::Size;
 use std::fs::File;
 use std::io::{self, Read, Seek as _, SeekFrom, Write};
-use work_queue::output::{Report, SpillBuffer, stdout_file};
+use wq_base::output::{Report, SpillBuffer, stdout_file};
+use wq_ledger::format::Size;
 
 /// An unbuffered stdout. With a buffer, bytes of an output whose write has failed could still appear later.
 struct Stdout {

@@ -6,16 +6,16 @@ use crate::admin::columns::compact;
 use crate::admin::{self};
 use crate::run::job::broker::Broker;
 use crate::run::job::destination::current_redirection;
-use crate::run::job::ledger::{Counts, Totals};
 use crate::run::job::progress::arrivals::MissingFiles;
 use crate::run::job::progress::figures::{DOUBTFUL, Figures, INCOMPLETE, JobStatus};
 use crate::run::job::progress::restarts::Restarted;
 use crate::run::job::record::End;
 use crate::run::job::store::Job;
+use wq_ledger::{Counts, Totals};
 
 use std::time::Duration;
-use work_queue::base::{ExitCode, Fault, Kind, counted, quoted};
-use work_queue::output::{Fields, Report, Verbosity};
+use wq_base::output::{Fields, Report, Verbosity};
+use wq_base::{ExitCode, Fault, Kind, counted, quoted};
 
 /// The minimum duration of a finished job for which the summary suggests `worker history`, to show where the time went.
 const LONG_JOB: Duration = Duration::from_secs(10);

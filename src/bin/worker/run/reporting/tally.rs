@@ -1,9 +1,9 @@
 //! Counts the outcomes that the workers of this call have reported. The ledger counts those of the whole job.
 
-use crate::sink::{Ending, HostFates, OutputRemark, TaskOutcome};
-use crate::transfer::ByteCounts;
-use work_queue::base::counted;
-use work_queue::new_task::ResultCounts;
+use wq_base::counted;
+use wq_files::transfer::ByteCounts;
+use wq_sender::ResultCounts;
+use wq_slots::sink::{Ending, HostFates, OutputRemark, TaskOutcome};
 
 #[derive(Clone, Default)]
 pub struct Tally {

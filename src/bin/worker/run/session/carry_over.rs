@@ -4,7 +4,6 @@
 //! are still running are *carried over*: they count as part of the new list, which leaves out their inputs.
 
 use crate::admin::{self, AdminAction, CancelSyntax, CancelTarget};
-use crate::requests::{Client, Survey, WorkerRequest};
 use crate::run::job::broker::admin_config;
 use crate::run::job::progress::added_workers::AddedWorkers;
 use crate::run::job::progress::arrivals::MissingFiles;
@@ -14,10 +13,11 @@ use crate::run::job::store::Job;
 use crate::run::join::DEPARTURE_TIME;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-use work_queue::amqp::connector::Connector;
-use work_queue::base::{Fault, sleep_until};
-use work_queue::output::{Report, Verbosity};
-use work_queue::task::position_of_id;
+use wq_amqp::connector::Connector;
+use wq_base::output::{Report, Verbosity};
+use wq_base::{Fault, sleep_until};
+use wq_observer::requests::{Client, Survey, WorkerRequest};
+use wq_queue::task::position_of_id;
 
 /// How long to wait for the workers' replies. It is long, because a missed reply costs that worker's running commands.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);

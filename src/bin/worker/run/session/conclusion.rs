@@ -4,9 +4,7 @@ use super::ending::{self, Deletion, Disposal, Errors, Facts, Plan, Stop};
 use super::sink::LedgerSink;
 use super::{Origin, kind_of};
 use crate::admin::{self, AdminAction, Consent};
-use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, with_connection};
-use crate::run::job::ledger::Totals;
 use crate::run::job::progress::figures::{Figures, Progress};
 use crate::run::job::progress::other_workers::Others;
 use crate::run::job::record::transition::Transition;
@@ -14,8 +12,10 @@ use crate::run::job::store::{Job, Lock};
 use crate::run::line::advice::WORDS_TIP;
 use crate::run::reporting::summary::Summary;
 use std::time::Instant;
-use work_queue::base::{ExitCode, Fault, Kind};
-use work_queue::output::{Report, Verbosity};
+use wq_base::output::{Report, Verbosity};
+use wq_base::{ExitCode, Fault, Kind};
+use wq_ledger::Totals;
+use wq_observer::observe::Leftovers;
 
 /// A run whose workers and sender have stopped.
 pub struct Conclusion<'a> {

@@ -4,8 +4,6 @@ use super::partial_files::PartialFiles;
 use super::review::Review;
 use super::sink::LedgerSink;
 use crate::consume::CommandArgs;
-use crate::run::job::ledger::matching::{Matcher, Mismatch};
-use crate::run::job::ledger::{DigestFile, Ledger, MAX_DIGESTS};
 use crate::run::job::outputs::Outputs;
 use crate::run::job::store::Job;
 use crate::run::line::advice::WORDS_TIP;
@@ -13,9 +11,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{iter, mem};
-use work_queue::base::{Fault, Kind};
-use work_queue::new_task::{Filter, Filtered, List, ListRecord, Lookahead, NewTaskArgs};
-use work_queue::output::{Report, Verbosity};
+use work_queue::new_task::NewTaskArgs;
+use wq_base::output::{Report, Verbosity};
+use wq_base::{Fault, Kind};
+use wq_ledger::matching::{Matcher, Mismatch};
+use wq_ledger::{DigestFile, Ledger, MAX_DIGESTS};
+use wq_sender::{Filter, Filtered, List, ListRecord, Lookahead};
 
 /// The limits, in inputs and in bytes, on how much of an input list is read ahead to decide which job it continues.
 const SAMPLE_SIZE: usize = 10_000;

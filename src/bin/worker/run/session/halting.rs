@@ -1,11 +1,11 @@
 //! `--halt`: decides from the outcomes of this run when no further task may start. No I/O.
 
-use crate::sink::Halt;
-use work_queue::base::ExitCode;
-use work_queue::new_task::{self, HaltMode, ResultCounts};
+use wq_base::ExitCode;
+use wq_sender::{HaltMode, ResultCounts};
+use wq_slots::sink::Halt;
 
 pub struct Halting {
-    policy: new_task::Halt,
+    policy: wq_sender::Halt,
     /// The counts of outcomes at the moment when the threshold of `--halt` was reached.
     decisive: Option<ResultCounts>,
 }
@@ -23,7 +23,7 @@ impl Halted {
 }
 
 impl Halting {
-    pub fn new(policy: new_task::Halt) -> Self {
+    pub fn new(policy: wq_sender::Halt) -> Self {
         Self {
             policy,
             decisive: None,

@@ -8,10 +8,7 @@ use super::signals::Signals;
 use super::sink::LedgerSink;
 use super::{Origin, Session, carry_over, count_with_workers};
 use crate::admin::{self, AdminAction, CancelSyntax, CancelTarget, Consent, Selection};
-use crate::observe::Leftovers;
-use crate::requests::{self, Client};
 use crate::run::job::broker::{Broker, admin_config, with_connection};
-use crate::run::job::ledger::Entry;
 use crate::run::job::progress::added_workers::AddedWorkers;
 use crate::run::job::progress::other_workers::{Others, is_in_history};
 use crate::run::job::record::Record;
@@ -22,10 +19,14 @@ use crate::run::job::store::{Job, Lock};
 use crate::run::join::{DEPARTURE_TIME, is_same_work};
 use crate::run::line::request::RunRequest;
 use std::time::{Duration, Instant};
-use work_queue::amqp::Connection;
-use work_queue::base::{ExitCode, Fault, Kind, sleep_until};
 use work_queue::cli::Common;
-use work_queue::output::{Report, Verbosity};
+use wq_amqp::Connection;
+use wq_base::output::{Report, Verbosity};
+use wq_base::{ExitCode, Fault, Kind, sleep_until};
+use wq_ledger::Entry;
+use wq_observer::observe::Leftovers;
+use wq_observer::requests;
+use wq_observer::requests::Client;
 
 /// How long a resumed job waits for the remote workers (`-S`) of its earlier, killed run to disconnect. Within this
 /// time, a worker that has lost its `worker run` suspends its commands and loses its connection to the broker.

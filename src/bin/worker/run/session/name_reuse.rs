@@ -3,7 +3,6 @@
 
 use super::count_with_workers;
 use super::later_list::await_hosts;
-use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::cleanup::delete::delete_remaining_queues;
 use crate::run::job::record::Record;
@@ -11,12 +10,13 @@ use crate::run::job::store::Job;
 use crate::run::line::name::Name;
 use crossbeam_channel::never;
 use std::time::Duration;
-use work_queue::amqp::connector::Connector;
-use work_queue::amqp::{Connection, ConsumeOptions, ConsumerEvent};
-use work_queue::base::{Fault, counted};
-use work_queue::output::Report;
-use work_queue::queues::QueueName;
-use work_queue::task::Task;
+use wq_amqp::connector::Connector;
+use wq_amqp::{Connection, ConsumeOptions, ConsumerEvent};
+use wq_base::output::Report;
+use wq_base::{Fault, counted};
+use wq_observer::observe::Leftovers;
+use wq_queue::queues::QueueName;
+use wq_queue::task::Task;
 
 /// How many tasks one consumer examines. A quorum queue gives a consumer no more than 2,000.
 const TASKS_PER_CONSUMER: u16 = 2000;

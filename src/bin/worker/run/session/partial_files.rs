@@ -1,12 +1,12 @@
 //! Keeps the unfinished files of `--output` out of a list. After a crash, `find` lists such a file under the name of a
 //! finished one.
 
-use crate::output_file::mentions_attempts;
 use crate::run::job::record::is_inside_task;
 use std::collections::VecDeque;
-use work_queue::base::escape;
-use work_queue::new_task::ListRecord;
-use work_queue::output::Report;
+use wq_base::escape;
+use wq_base::output::Report;
+use wq_files::output_file::mentions_attempts;
+use wq_sender::ListRecord;
 
 #[derive(Default)]
 pub struct PartialFiles {

@@ -4,7 +4,6 @@ use super::signals::Signals;
 use super::sink::LedgerSink;
 use super::{Origin, Session};
 use crate::admin::{self, AdminAction, Selection};
-use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::directory::{exec_in_directory, relocate};
 use crate::run::job::lookup::choice::{self, Choice};
@@ -22,10 +21,11 @@ use crate::run::line::request::RunRequest;
 use crate::run::line::work::Work;
 use crate::run::reporting::joblog;
 use crate::run::reporting::summary::DELETED_OUTPUTS;
-use work_queue::base::{ExitCode, Fault, Kind, counted, interrupt_handle, working_directory};
 use work_queue::cli::{Common, GivenOption};
-use work_queue::output::{Report, Verbosity};
-use work_queue::queues::QueueName;
+use wq_base::output::{Report, Verbosity};
+use wq_base::{ExitCode, Fault, Kind, counted, interrupt_handle, working_directory};
+use wq_observer::observe::Leftovers;
+use wq_queue::queues::QueueName;
 
 /// Continues the job that `request` selects. If `request` has a command, it replaces the job's command.
 pub fn resume(

@@ -3,7 +3,6 @@
 use super::carry_over;
 use super::review::Review;
 use super::sink::{LedgerSink, SIGNAL_DELAY};
-use crate::broker::Watch;
 use crate::run::job::broker::{Broker, work_queue};
 use crate::run::job::record::transition::Transition;
 use crate::run::job::store::Job;
@@ -11,12 +10,13 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, unbounded};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use work_queue::amqp::connector::{Connector, RetryFor};
-use work_queue::base::{
+use wq_amqp::connector::{Connector, RetryFor};
+use wq_base::output::{Report, Verbosity};
+use wq_base::{
     Fault, Kind, SignalEscalation, WhenInterrupted, interrupt_handle, on_signal, sleep_until, spawn,
 };
-use work_queue::new_task::{Filter, List};
-use work_queue::output::{Report, Verbosity};
+use wq_private_broker::Watch;
+use wq_sender::{Filter, List};
 
 /// How long to wait for the thread that sends the input list, after the worker has ended. If the thread is still
 /// sending by then, it is stopped if the list comes from a pipe. If the list comes from a file, a note is printed and

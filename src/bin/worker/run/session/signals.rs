@@ -4,9 +4,7 @@ use crossbeam_channel::{Receiver, unbounded};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use work_queue::base::{
-    Fault, SignalEscalation, WhenInterrupted, interrupt_handle, on_signal, spawn,
-};
+use wq_base::{Fault, SignalEscalation, WhenInterrupted, interrupt_handle, on_signal, spawn};
 
 pub struct Signals {
     /// A channel that disconnects at the first signal.

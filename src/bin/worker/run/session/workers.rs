@@ -8,12 +8,12 @@ use crate::run::job::broker::with_connection;
 use crate::run::job::progress::added_workers::AddedWorkers;
 use crate::run::job::store::Job;
 use std::time::{Duration, Instant};
-use work_queue::amqp::connector::Connector;
-use work_queue::base::{
+use wq_amqp::connector::Connector;
+use wq_base::output::Report;
+use wq_base::{
     Fault, InterruptHandle, Kind, WhenInterrupted, interrupt_handle, is_interrupted, sleep_until,
     spawn,
 };
-use work_queue::output::Report;
 
 /// How long a run waits for added workers that are not connected to the broker, as when their hosts are down.
 const ABSENCE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -1,8 +1,5 @@
 //! A connection to a real broker, with one channel.
 
-use super::super::broker::DIRECT_REPLY_TO;
-use super::super::broker::declaration::DeclareKind;
-use super::super::broker::method::{AckMode, ConsumerTag, Publish, Request, Settle};
 use super::super::{Published, REPLY_BODY};
 use super::convert::{self, describe_error, options};
 use amiquip::{
@@ -13,6 +10,9 @@ use amiquip::{
 use crossbeam_channel::Receiver;
 use std::collections::BTreeMap;
 use std::mem::ManuallyDrop;
+use wq_broker_model::DIRECT_REPLY_TO;
+use wq_broker_model::declaration::DeclareKind;
+use wq_broker_model::method::{AckMode, ConsumerTag, Publish, Request, Settle};
 
 /// A connection with one channel. The channel is leaked because consumers borrow it.
 pub struct Client {

@@ -1,8 +1,8 @@
 //! Conversions between amiquip's types and those of the comparison.
 
-use super::super::broker::declaration::{Arguments, Value};
 use super::super::{address, delivery};
 use amiquip::{AmqpValue, Delivery, Error, QueueDeclareOptions, Return};
+use wq_broker_model::declaration::{Arguments, Value};
 
 pub fn delivered(delivered: &Delivery) -> String {
     let headers = delivered.properties.headers().clone().unwrap_or_default();

@@ -3,13 +3,13 @@
 mod client;
 mod convert;
 
-use super::broker::method::ChannelId;
 use super::{Fault, Step};
 use crate::env::{Broker, DEADLINE, wait_for};
 use client::Client;
 use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
+use wq_broker_model::method::ChannelId;
 
 pub struct Real<'b> {
     broker: &'b Broker,

@@ -5,8 +5,8 @@ use crate::admin::history_view::statistics::Statistics;
 use crate::admin::history_view::time;
 use humantime::format_rfc3339_millis;
 use serde_json::json;
-use work_queue::output::Fields;
-use work_queue::queues::QueueName;
+use wq_base::output::Fields;
+use wq_queue::queues::QueueName;
 
 /// Returns the fields of the summary's JSON event. An unknown value is `null`.
 pub fn fields(queue: &QueueName, balance: &Balance, statistics: &Statistics) -> Fields {

@@ -10,14 +10,14 @@ use super::{Period, Reading, precise, read, time};
 use crate::admin::config::Config;
 use crate::admin::status::columns::{self, Column};
 use crate::admin::status::{task_label, terminal_size};
-use crate::observe::Count;
 use anstyle::Style;
 use humantime::format_rfc3339_seconds;
 use json::fields;
 use remarks::{remarks, several_runs};
-use work_queue::base::{Fault, counted};
-use work_queue::output::Report;
-use work_queue::queues::QueueName;
+use wq_base::output::Report;
+use wq_base::{Fault, counted};
+use wq_observer::observe::Count;
+use wq_queue::queues::QueueName;
 
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
@@ -258,7 +258,7 @@ fn slowest_table(statistics: &Statistics, width: usize) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use work_queue::history::{Attempt, Header, Outcome};
+    use wq_queue::history::{Attempt, Header, Outcome};
 
     /// Returns the table rows for `hosts`. Each host is given as its name, successes, failures and microseconds per
     /// attempt.

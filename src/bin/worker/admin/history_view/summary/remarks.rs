@@ -7,8 +7,8 @@ use crate::admin::history_view::time;
 use anstyle::Style;
 use humantime::{format_rfc3339_millis, format_rfc3339_seconds};
 use std::cmp::Ordering;
-use work_queue::base::escape;
-use work_queue::queues::QueueName;
+use wq_base::escape;
+use wq_queue::queues::QueueName;
 
 /// The maximum number of gaps in the history that the text output describes. Further gaps are only counted.
 const MAX_GAPS: usize = 4;

@@ -8,7 +8,8 @@ use super::view::View;
 use super::worker_table::{WorkerRow, error_lines, worker_rows, worker_table};
 use crate::admin::not_obeying;
 use anstyle::Style;
-use work_queue::base::{counted, escape};
+use wq_base::output::without_end;
+use wq_base::{counted, escape};
 
 /// The number of running tasks that `worker status` without `--watch` lists on a terminal. It is
 /// limited so that the summary does not scroll out of sight.
@@ -47,7 +48,7 @@ pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
             append_live_details(&mut lines, view, workers, width, height, alert);
             lines.truncate(height);
             for line in &mut lines {
-                *line = work_queue::output::without_end(line, width);
+                *line = without_end(line, width);
             }
         }
     }

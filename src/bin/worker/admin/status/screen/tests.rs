@@ -1,10 +1,9 @@
 use super::*;
 use crate::admin::status::seen_workers::SeenWorkers;
-use crate::fuzz;
-use crate::observe::Snapshot;
-use crate::requests::{FailedAttempt, RunningTask, WorkerState, WorkerStatus};
 use proptest::prelude::*;
 use std::time::Instant;
+use wq_observer::observe::Snapshot;
+use wq_observer::requests::{FailedAttempt, RunningTask, WorkerState, WorkerStatus};
 
 const ID: &str = "019b5507-3c1e-7000-8000-29fb9ab6ea20";
 
@@ -28,7 +27,7 @@ fn fleet(size: u32) -> Snapshot {
         ..WorkerStatus::default()
     };
     Snapshot {
-        work: work_queue::amqp::Declared {
+        work: wq_amqp::Declared {
             ready: 2700,
             consumers: 0,
         },
@@ -139,7 +138,7 @@ fn fuzz_any_reply_fits_any_screen() {
         1..100_usize,
         0..30_usize,
     );
-    fuzz::check(&inputs, |(text, number, width, height)| {
+    wq_fuzz::check(&inputs, |(text, number, width, height)| {
         let mut snapshot = fleet(3);
         for worker in &mut snapshot.workers {
             worker.failed = number;

@@ -2,14 +2,14 @@
 //! no job.
 
 use super::Extent;
-use crate::broker as private;
 use crate::run::job::broker::Broker;
 use crate::run::job::store::Job;
 use std::fs;
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
-use work_queue::base::{Fault, Kind, counted};
-use work_queue::output::Report;
+use wq_base::output::Report;
+use wq_base::{Fault, Kind, counted};
+use wq_private_broker as private;
 
 /// The number of unfinished or failed jobs at which the user gets a reminder.
 const MANY_JOBS: usize = 50;

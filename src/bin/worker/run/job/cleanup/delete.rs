@@ -2,7 +2,6 @@
 
 use super::Extent;
 use crate::admin::{self, AdminAction, Consent};
-use crate::observe::Leftovers;
 use crate::run::job::broker::{admin_config, deletion_config, store_of, with_connection};
 use crate::run::job::lookup::{Reach, find_job};
 use crate::run::job::progress::other_workers::Others;
@@ -10,12 +9,13 @@ use crate::run::job::record::transition::Transition;
 use crate::run::job::store::{Job, Lock};
 use crate::run::line::name::Name;
 use serde_json::json;
-use work_queue::amqp::connector::Connector;
-use work_queue::base::{ExitCode, Fault, Kind, counted};
 use work_queue::cli::Common;
-use work_queue::output::progress::SendBar;
-use work_queue::output::{Report, Verbosity};
-use work_queue::queues::QueueName;
+use wq_amqp::connector::Connector;
+use wq_base::output::progress::SendBar;
+use wq_base::output::{Report, Verbosity};
+use wq_base::{ExitCode, Fault, Kind, counted};
+use wq_observer::observe::Leftovers;
+use wq_queue::queues::QueueName;
 
 /// Deletes `jobs`, which the caller has just shown to the user. If a job is in use, the other jobs are still deleted.
 pub fn delete_jobs(

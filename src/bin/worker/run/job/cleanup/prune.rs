@@ -7,9 +7,9 @@ use crate::run::job::record::transition::Transition;
 use crate::run::job::record::{Kinship, Record};
 use crate::run::job::store::Job;
 use std::collections::HashSet;
-use work_queue::amqp::connector::Connector;
-use work_queue::base::Fault;
-use work_queue::output::Report;
+use wq_amqp::connector::Connector;
+use wq_base::Fault;
+use wq_base::output::Report;
 
 /// The number of latest jobs that are kept, whatever their outcome.
 pub const KEPT_JOBS: usize = 20;

@@ -1,12 +1,12 @@
 //! Finds the jobs whose ledger `--resume` no longer needs, because newer jobs decide all their inputs.
 
-use crate::run::job::ledger::merging::Merger;
-use crate::run::job::ledger::{Ledger, Order};
 use crate::run::job::record::word::Word;
 use crate::run::job::record::{Kinship, Record};
 use crate::run::job::store::Job;
-use work_queue::base::Fault;
-use work_queue::new_task::joblog::has_content;
+use wq_base::Fault;
+use wq_ledger::merging::Merger;
+use wq_ledger::{Ledger, Order};
+use wq_sender::joblog::has_content;
 
 /// Returns those `jobs` of the command line `line` whose deletion changes no later `--resume`. `jobs` must be sorted
 /// latest first.

@@ -15,19 +15,19 @@ use super::store::Job;
 use crate::admin::columns::{self, Column, compact};
 use crate::admin::management::{Address, Management};
 use crate::admin::{self, Consent, terminal_size};
-use crate::broker as private;
-use crate::observe::Leftovers;
 use crate::run::line::args::JobsArgs;
 use crate::run::line::name::Name;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use work_queue::amqp::Connection;
-use work_queue::amqp::connector::Connector;
-use work_queue::base::{ExitCode, Fault, Kind, SignalEscalation, interruptible, on_signal};
 use work_queue::cli::{Common, GivenOption};
-use work_queue::output::{Report, Verbosity};
-use work_queue::queues::{Auxiliary, QueueName};
+use wq_amqp::Connection;
+use wq_amqp::connector::Connector;
+use wq_base::output::{Report, Verbosity};
+use wq_base::{ExitCode, Fault, Kind, SignalEscalation, interruptible, on_signal};
+use wq_observer::observe::Leftovers;
+use wq_private_broker as private;
+use wq_queue::queues::{Auxiliary, QueueName};
 
 const NO_JOBS: &str = "there are no jobs; `worker run` starts one";
 

@@ -1,13 +1,13 @@
 //! Lists the jobs from their files on disk alone, for when the user's private local broker cannot start.
 
 use super::{Row, print};
-use crate::observe::Leftovers;
 use crate::run::job::broker::store;
 use crate::run::job::progress::figures::{Figures, Progress};
 use crate::run::job::store::Job;
 use work_queue::cli::Common;
-use work_queue::output::Report;
-use work_queue::queues::QueueName;
+use wq_base::output::Report;
+use wq_observer::observe::Leftovers;
+use wq_queue::queues::QueueName;
 
 /// Prints the table of jobs from the outcomes stored on disk, without a broker. Unreadable jobs are left out silently,
 /// because the caller reports the broker's error next.

@@ -2,8 +2,6 @@
 
 use super::{jobs_elsewhere, on_other_machine};
 use crate::admin::columns::compact;
-use crate::broker as private;
-use crate::observe::{Leftovers, hold_time};
 use crate::run::job::broker::Broker;
 use crate::run::job::progress::figures::INCOMPLETE;
 use crate::run::job::record::word::display;
@@ -12,11 +10,13 @@ use crate::run::line::form::as_command;
 use std::io::{self, IsTerminal as _};
 use std::thread;
 use std::time::Duration;
-use work_queue::amqp::Connection;
-use work_queue::base::{Fault, Kind, working_directory};
 use work_queue::cli::Common;
-use work_queue::output::Report;
-use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
+use wq_amqp::Connection;
+use wq_base::output::Report;
+use wq_base::{Fault, Kind, working_directory};
+use wq_observer::observe::{Leftovers, hold_time};
+use wq_private_broker as private;
+use wq_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
 const COUNTDOWN_SECONDS: u32 = 5;
 

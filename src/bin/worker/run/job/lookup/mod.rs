@@ -8,14 +8,14 @@ use super::broker::store_of;
 use super::destination;
 use super::store::{Job, Store};
 use super::whole_line::whole_line;
-use crate::broker as private;
 use crate::run::line::name::Name;
 use std::fs;
 use std::path::{Path, PathBuf};
-use work_queue::base::{Fault, Kind, private_broker, state_home, working_directory};
 use work_queue::cli::{Common, GivenOption};
-use work_queue::output::Report;
-use work_queue::queues::QueueName;
+use wq_base::output::Report;
+use wq_base::{Fault, Kind, private_broker, state_home, working_directory};
+use wq_private_broker as private;
+use wq_queue::queues::QueueName;
 
 /// The value of `--job` that selects the working directory's latest job, unless a job has this name.
 const LAST: &str = "last";

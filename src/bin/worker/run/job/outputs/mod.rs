@@ -9,10 +9,7 @@ mod owners;
 
 pub use owners::Owners;
 
-use super::ledger::MAX_DIGESTS;
 use super::store::Job;
-use crate::output_file::OutputSettings;
-use crate::template::OUT_COLUMN;
 use owners::Claim;
 use rangemap::RangeSet;
 use std::collections::VecDeque;
@@ -20,8 +17,11 @@ use std::fs::File;
 use std::io::{self, BufReader, Read, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
-use work_queue::base::{Fault, Kind};
-use work_queue::new_task::ListRecord;
+use wq_base::{Fault, Kind};
+use wq_files::output_file::OutputSettings;
+use wq_ledger::MAX_DIGESTS;
+use wq_sender::ListRecord;
+use wq_template::OUT_COLUMN;
 
 /// The size of a stored [`Claim`]: the hash of the file's name, the hash of the input, and the input's position in
 /// little-endian order.

@@ -10,13 +10,14 @@
 //! that directory, which is stored under its name plus a final slash.
 
 use super::case::{CaseProbe, folded};
-use crate::output_file::{self, OutputSettings, Target};
-use crate::template::OutputTemplate;
 use ring::digest::{SHA256, digest};
 use std::collections::{HashMap, VecDeque};
 use std::num::NonZeroU64;
 use std::path::{self, Component, Path, PathBuf};
-use work_queue::new_task::ListRecord;
+use wq_files::output_file;
+use wq_files::output_file::{OutputSettings, Target};
+use wq_sender::ListRecord;
+use wq_template::OutputTemplate;
 
 type OutputDigest = [u8; 16];
 

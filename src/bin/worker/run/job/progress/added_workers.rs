@@ -2,9 +2,7 @@
 //! subdirectory of the job's state directory, because only the run may write the ledger and the record. The subdirectory
 //! is named `added-BATCH`, after the job's batch ID, and each file is created when it is needed.
 
-use crate::run::job::ledger::{Checkpoint, HEADER_SIZE, ResultFiles, Syncer};
 use crate::run::job::store::Job;
-use crate::sink::StoredFile;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -15,7 +13,9 @@ use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::PathBuf;
 use std::sync::Arc;
 use uuid::Uuid;
-use work_queue::base::try_lock;
+use wq_base::try_lock;
+use wq_ledger::{Checkpoint, HEADER_SIZE, ResultFiles, Syncer};
+use wq_slots::sink::StoredFile;
 
 /// The file on which each added worker holds a shared lock.
 const LOCK_FILE: &str = "lock";

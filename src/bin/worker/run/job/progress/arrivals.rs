@@ -5,9 +5,7 @@
 //! to fetch them later, so they are only reported as missing.
 
 use super::added_workers::AddedWorkers;
-use crate::run::job::ledger::Ledger;
 use crate::run::job::store::Job;
-use crate::sink::StoredFile;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -16,8 +14,10 @@ use std::mem;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use work_queue::base::{counted, escape};
-use work_queue::output::Report;
+use wq_base::output::Report;
+use wq_base::{counted, escape};
+use wq_ledger::Ledger;
+use wq_slots::sink::StoredFile;
 
 /// How far the time of a file may lag behind the clock, in milliseconds.
 const CLOCK_TICK_MS: u64 = 20;

@@ -1,12 +1,12 @@
 //! Combines the recorded outcomes of all jobs that were started with the same command line.
 
-use crate::run::job::ledger::merging::{Merger, Verdicts};
-use crate::run::job::ledger::{Entry, Ledger};
 use crate::run::job::lookup::all_jobs;
 use crate::run::job::record::Kinship;
 use crate::run::job::store::Job;
-use work_queue::base::{Fault, counted};
-use work_queue::output::Report;
+use wq_base::output::Report;
+use wq_base::{Fault, counted};
+use wq_ledger::merging::{Merger, Verdicts};
+use wq_ledger::{Entry, Ledger};
 
 /// Works out which inputs count as done for `jobs[continued]`, given the outcomes of the other `jobs` with the same
 /// command line. `ledger` has the outcomes of `jobs[continued]`. `jobs` must be sorted latest first.

@@ -4,16 +4,16 @@
 use super::added_workers::AddedWorkers;
 use super::arrivals::{Arrivals, MissingFiles};
 use crate::admin;
-use crate::number_map::NumberMap;
-use crate::run::job::ledger::{Entry, Ledger};
 use crate::run::job::record::Record;
 use crate::run::job::store::Job;
-use crate::sink::Ending;
 use std::collections::{BTreeSet, HashMap};
-use work_queue::base::{Fault, Kind, counted, refusal};
-use work_queue::history::{Attempt, Header, Outcome};
-use work_queue::output::{Report, Verbosity};
-use work_queue::task::{MAX_POSITION_OF_ID, position_of_id};
+use wq_base::number_map::NumberMap;
+use wq_base::output::{Report, Verbosity};
+use wq_base::{Fault, Kind, counted, refusal};
+use wq_ledger::{Entry, Ledger};
+use wq_queue::history::{Attempt, Header, Outcome};
+use wq_queue::task::{MAX_POSITION_OF_ID, position_of_id};
+use wq_slots::sink::Ending;
 
 /// The task outcomes that other workers have recorded. If a task has several outcomes, a success wins.
 #[derive(Default)]

@@ -1,17 +1,17 @@
 //! The variables and functions that a job's command takes from the environment. Their values are not recorded.
 
-use crate::run::job::ledger::matching::digest_of;
 use crate::run::line::command::functions_in;
 use crate::run::line::name::Name;
 use crate::run::line::scope::{Scope, within};
 use crate::run::line::work::Work;
-use crate::slots::exported_function;
-use crate::template::is_shell;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
-use work_queue::base::{Fault, Kind};
-use work_queue::queues::QueueName;
+use wq_base::{Fault, Kind};
+use wq_ledger::matching::digest_of;
+use wq_queue::queues::QueueName;
+use wq_slots::exported_function;
+use wq_template::is_shell;
 
 /// The parts of a variable's name that suggest a secret. Nothing is derived from the value of such a variable.
 const SECRET_NAMES: [&str; 7] = ["AUTH", "CRED", "KEY", "PASS", "PWD", "SECRET", "TOKEN"];

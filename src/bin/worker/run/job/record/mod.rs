@@ -22,8 +22,8 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use word::Word;
-use work_queue::base::now_ms;
-use work_queue::task::Batches;
+use wq_base::now_ms;
+use wq_queue::task::Batches;
 
 /// The record of a job. It is stored on disk, so later releases must still be able to read it. It holds no URL, no
 /// input and no value of an environment variable.

@@ -9,8 +9,8 @@ use std::ffi::OsString;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use work_queue::base::quoted;
 use work_queue::cli::GivenOption;
+use wq_base::quoted;
 
 /// The options whose value names a file from which inputs are read.
 const FILE_OPTIONS: [Name; 3] = [Name::File, Name::Csv, Name::ArgFile];

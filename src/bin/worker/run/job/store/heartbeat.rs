@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
-use work_queue::base::{escape, spawn};
+use wq_base::{escape, spawn};
 
 const BEAT_INTERVAL: Duration = Duration::from_secs(1);
 

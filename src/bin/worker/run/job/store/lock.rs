@@ -11,8 +11,8 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use std::{process, thread};
-use work_queue::base::{ExitCode, Fault, Kind, state_home, try_lock};
-use work_queue::queues::QueueName;
+use wq_base::{ExitCode, Fault, Kind, state_home, try_lock};
+use wq_queue::queues::QueueName;
 
 /// How long to retry a job's busy lock before concluding that the job is running. The retries are needed because
 /// `worker jobs` also takes the lock briefly, to see whether it is free.

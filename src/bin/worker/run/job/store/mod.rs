@@ -5,8 +5,6 @@
 mod heartbeat;
 pub mod lock;
 
-use super::ledger::matching::{Digest, Matcher};
-use super::ledger::{DigestFile, Journal, Ledger, MAX_DIGESTS, Order, ResultFiles};
 use super::record::Record;
 use super::record::source::Source;
 use super::record::transition::Transition;
@@ -20,9 +18,11 @@ use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
-use work_queue::base::{Fault, Kind, replace_file};
-use work_queue::output::Report;
-use work_queue::queues::QueueName;
+use wq_base::output::Report;
+use wq_base::{Fault, Kind, replace_file};
+use wq_ledger::matching::{Digest, Matcher};
+use wq_ledger::{DigestFile, Journal, Ledger, MAX_DIGESTS, Order, ResultFiles};
+use wq_queue::queues::QueueName;
 
 const RECORD_FILE: &str = "record.json";
 

@@ -2,11 +2,11 @@
 
 use super::Origin;
 use super::halting::Halted;
-use crate::observe::Leftovers;
 use crate::run::job::progress::figures::{Figures, JobStatus};
 use crate::run::job::record::End;
 use crate::run::job::record::transition::Outcome;
-use work_queue::base::{ExitCode, Fault, Kind};
+use wq_base::{ExitCode, Fault, Kind};
+use wq_observer::observe::Leftovers;
 
 /// The evidence that a job is finished.
 #[derive(Clone, Copy, Default)]

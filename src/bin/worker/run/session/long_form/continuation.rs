@@ -4,10 +4,8 @@
 use super::decision::{self, ListFacts, Step};
 use super::gather::Gathered;
 use super::{Call, line, messages};
-use crate::observe::Leftovers;
+use crate::admin;
 use crate::run::job::broker::{Broker, with_connection};
-use crate::run::job::ledger::merging::Verdicts;
-use crate::run::job::ledger::{Ledger, Totals};
 use crate::run::job::progress::other_jobs::merge;
 use crate::run::job::record::End;
 use crate::run::job::store::{Job, Lock};
@@ -17,10 +15,13 @@ use crate::run::reporting::joblog;
 use crate::run::session::feed::Content;
 use crate::run::session::later_list::LaterList;
 use crate::run::session::review::{Changes, Fingerprints, Repeats, Review};
-use crate::{admin, broker as private};
 use std::path::PathBuf;
-use work_queue::base::{ExitCode, Fault, interrupt_handle, private_broker};
-use work_queue::output::{Report, Verbosity};
+use wq_base::output::{Report, Verbosity};
+use wq_base::{ExitCode, Fault, interrupt_handle, private_broker};
+use wq_ledger::merging::Verdicts;
+use wq_ledger::{Ledger, Totals};
+use wq_observer::observe::Leftovers;
+use wq_private_broker as private;
 
 impl Call<'_> {
     /// Continues `gathered.jobs[job_index]` with this invocation's input list. `consulted_indexes` selects the jobs

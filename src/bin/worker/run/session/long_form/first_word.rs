@@ -7,8 +7,8 @@ use crate::run::line::request::{RunRequest, is_separator};
 use crate::run::line::spellings::is_program;
 use std::env;
 use std::ffi::{OsStr, OsString};
-use work_queue::base::{Fault, Kind};
-use work_queue::queues::QueueName;
+use wq_base::{Fault, Kind};
+use wq_queue::queues::QueueName;
 
 /// Programs whose first argument is usually another program. A version may follow the name.
 const LAUNCHERS: &str = "bash bun chronic command dash deno doas env exec flock gdb ionice julia ksh ltrace lua mpiexec \

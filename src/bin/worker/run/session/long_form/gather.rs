@@ -3,8 +3,6 @@
 
 use super::Call;
 use super::decision::{Facts, JobFacts, LineFacts, Memory};
-use crate::run::job::ledger::matching::{Digest, Match, digest_of};
-use crate::run::job::ledger::{Ledger, Order};
 use crate::run::job::lookup;
 use crate::run::job::record::source::Source;
 use crate::run::job::record::word::Word;
@@ -13,10 +11,12 @@ use crate::run::job::store::{Job, Lock};
 use crate::run::session::feed::OpenList;
 use std::collections::{HashSet, VecDeque};
 use std::path::{Path, PathBuf};
-use work_queue::base::Fault;
-use work_queue::new_task::ListRecord;
-use work_queue::new_task::joblog::has_content;
-use work_queue::output::Report;
+use wq_base::Fault;
+use wq_base::output::Report;
+use wq_ledger::matching::{Digest, Match, digest_of};
+use wq_ledger::{Ledger, Order};
+use wq_sender::ListRecord;
+use wq_sender::joblog::has_content;
 
 #[derive(Default)]
 pub struct Gathered {

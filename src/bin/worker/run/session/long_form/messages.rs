@@ -4,7 +4,6 @@ use super::Call;
 use super::decision::{Refusal, Similarity};
 use super::gather::group;
 use crate::run::job::broker::Broker;
-use crate::run::job::ledger::Totals;
 use crate::run::job::progress::figures::DOUBTFUL;
 use crate::run::job::record::word::{Word, display};
 use crate::run::job::store::Job;
@@ -12,7 +11,8 @@ use crate::run::job::store::lock::separate_job_tip;
 use crate::run::session::feed::too_long;
 use crate::run::session::review::Explanation;
 use std::path::Path;
-use work_queue::base::{Fault, Kind, counted};
+use wq_base::{Fault, Kind, counted};
+use wq_ledger::Totals;
 
 /// Builds the error for `refusal`, whose index refers to `jobs`.
 pub fn refusal(refusal: Refusal, jobs: &[Job], call: &Call) -> Fault {

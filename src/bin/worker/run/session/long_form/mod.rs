@@ -17,8 +17,6 @@ use super::feed::Content;
 use super::review::{Changes, Repeats, Review, Spellings};
 use super::{resume, start};
 use crate::run::job::broker::Broker;
-use crate::run::job::ledger::matching::Matcher;
-use crate::run::job::ledger::{Ledger, Order};
 use crate::run::job::lookup;
 use crate::run::job::record::Record;
 use crate::run::job::store::lock::LineLock;
@@ -27,11 +25,13 @@ use crate::run::line::plan::Plan;
 use crate::run::line::request::RunRequest;
 use decision::{Action, Similarity};
 use gather::Gathered;
-use work_queue::base::{ExitCode, working_directory};
 use work_queue::cli::Common;
 use work_queue::new_task::NewTaskArgs;
-use work_queue::output::Report;
-use work_queue::queues::QueueName;
+use wq_base::output::Report;
+use wq_base::{ExitCode, working_directory};
+use wq_ledger::matching::Matcher;
+use wq_ledger::{Ledger, Order};
+use wq_queue::queues::QueueName;
 
 /// One invocation of `worker run --resume COMMAND`.
 struct Call<'a> {

@@ -5,7 +5,7 @@
 use super::{Call, messages};
 use crate::run::job::store::Job;
 use crate::run::session::review::Fingerprints;
-use work_queue::output::Report;
+use wq_base::output::Report;
 
 impl Call<'_> {
     /// Warns if the `skipped` inputs of `job` have succeeded with another value of a variable that the command names.

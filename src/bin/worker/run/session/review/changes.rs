@@ -3,13 +3,11 @@
 use super::fingerprints::{FileState, Fingerprint, Fingerprints, NameHash};
 use crate::run::job::broker::Broker;
 use crate::run::job::destination::current_redirection;
-use crate::run::job::ledger::matching::Match;
 use crate::run::job::record::Record;
 use crate::run::job::record::source::Source;
 use crate::run::job::record::word::{Word, display};
 use crate::run::job::store::Job;
 use crate::run::line::name::Name;
-use crate::template::Syntax;
 use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::fs::File;
@@ -18,10 +16,12 @@ use std::mem;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use work_queue::base::counted;
-use work_queue::new_task::ListRecord;
-use work_queue::output::Report;
-use work_queue::task::line;
+use wq_base::counted;
+use wq_base::output::Report;
+use wq_ledger::matching::Match;
+use wq_queue::task::line;
+use wq_sender::ListRecord;
+use wq_template::Syntax;
 
 /// For how many of a list's inputs the files are always examined. Beyond this number only a sample is, because a system
 /// call for each of a million inputs would take longer than the rest of the run. The gap between sampled inputs doubles

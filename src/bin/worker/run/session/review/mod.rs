@@ -15,12 +15,12 @@ pub use fingerprints::Fingerprints;
 pub use repeats::{Explanation, Repeats};
 pub use spellings::Spellings;
 
-use crate::run::job::ledger::matching::Match;
 use crate::run::job::store::Job;
 use std::sync::{Arc, Mutex, MutexGuard};
-use work_queue::base::lock;
-use work_queue::new_task::ListRecord;
-use work_queue::output::{Report, Verbosity};
+use wq_base::lock;
+use wq_base::output::{Report, Verbosity};
+use wq_ledger::matching::Match;
+use wq_sender::ListRecord;
 
 /// The checks that warn if an input runs again although it was done, or is skipped although its file has changed.
 /// Clones share their state, and both the thread that reads the input list and the ledger's sink have a clone.

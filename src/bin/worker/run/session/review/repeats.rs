@@ -1,11 +1,11 @@
 //! Warns once if an input is about to run although a job with a similar command line has done it.
 
 use super::spellings::Spellings;
-use crate::run::job::ledger::matching::{Digest, Match, digest_of};
-use crate::run::job::ledger::{DigestFile, Journal, Ledger, Order};
 use std::io;
 use std::path::{Path, PathBuf};
-use work_queue::task::line;
+use wq_ledger::matching::{Digest, Match, digest_of};
+use wq_ledger::{DigestFile, Journal, Ledger, Order};
+use wq_queue::task::line;
 
 /// The texts that explain, in a warning, why an input runs again although another job has done it.
 pub struct Explanation {

@@ -1,12 +1,12 @@
 //! Makes the writes of a run wait for room on a full disk. No input starts meanwhile, because the thread that writes
 //! also starts the inputs.
 
-use crate::disk::RoomWait;
 use crate::run::job::destination::stdout_path;
 use std::io;
 use std::path::Path;
-use work_queue::base::{WhenInterrupted, is_interrupted};
-use work_queue::output::{Report, Verbosity};
+use wq_base::disk::RoomWait;
+use wq_base::output::{Report, Verbosity};
+use wq_base::{WhenInterrupted, is_interrupted};
 
 pub(super) struct Room {
     signal: WhenInterrupted,
@@ -40,7 +40,7 @@ impl Room {
     /// Like [`Self::retry`] for a `print` to stdout, if stdout is a file.
     pub fn retry_stdout(&self, mut print: impl FnMut() -> io::Result<()>) -> io::Result<()> {
         let error = match print() {
-            Err(error) if crate::disk::is_full(&error) => error,
+            Err(error) if wq_base::disk::is_full(&error) => error,
             result => return result,
         };
         stdout_path().map_or(Err(error), |path| self.retry(&path, print))

@@ -9,8 +9,6 @@ pub use state::SIGNAL_DELAY;
 use super::carry_over;
 use super::halting::{Halted, Halting};
 use super::review::Review;
-use crate::run::job::ledger::matching::Removed;
-use crate::run::job::ledger::{Entry, Journal, LastSync, Ledger, Totals};
 use crate::run::job::listing;
 use crate::run::job::progress::arrivals::{Arrival, Arrivals};
 use crate::run::job::progress::other_workers::{Others, Successes};
@@ -19,21 +17,23 @@ use crate::run::job::store::Job;
 use crate::run::line::call::CallOptions;
 use crate::run::reporting::failures::Failures;
 use crate::run::reporting::joblog::JobLog;
+use wq_ledger::matching::Removed;
+use wq_ledger::{Entry, Journal, LastSync, Ledger, Totals};
 
 use crate::run::reporting::summary::{Earlier, Observed};
-use crate::sink::{
-    Ending, Halt, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt,
-    TaskOutcome, Waker, WantedFiles,
-};
-use crate::transfer::InputCheck;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use full_disk::Room;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
-use work_queue::base::{Fault, Kind, WhenInterrupted, interrupt_handle, lock};
-use work_queue::new_task::ListRecord;
-use work_queue::output::{Report, Verbosity};
+use wq_base::output::{Report, Verbosity};
+use wq_base::{Fault, Kind, WhenInterrupted, interrupt_handle, lock};
+use wq_files::transfer::InputCheck;
+use wq_sender::ListRecord;
+use wq_slots::sink::{
+    Ending, Halt, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt,
+    TaskOutcome, Waker, WantedFiles,
+};
 
 /// Receives the task outcomes of a running job, prints their output, and stores them in the job's ledger file. The
 /// thread that sends the inputs has a clone.

@@ -2,16 +2,16 @@
 
 use super::{Later, State};
 use crate::run::job::destination;
-use crate::run::job::ledger::matching::Removed;
-use crate::run::job::ledger::{Entry, Step};
 use crate::run::job::progress::arrivals::Arrival;
 use crate::run::reporting::stdout;
 use crate::run::reporting::summary::Earlier;
-use crate::sink::{Ending, Failure, Halt, Notice, Output, TaskOutcome};
 use std::io;
 use std::time::{Duration, Instant};
-use work_queue::base::{Fault, Kind, sleep_until};
-use work_queue::output::stdout_fault;
+use wq_base::output::stdout_fault;
+use wq_base::{Fault, Kind, sleep_until};
+use wq_ledger::matching::Removed;
+use wq_ledger::{Entry, Step};
+use wq_slots::sink::{Ending, Failure, Halt, Notice, Output, TaskOutcome};
 
 /// How long to wait for a signal after a pipe to or from this process has closed, to learn whether Ctrl+C was the
 /// cause. Ctrl+C goes to all programs of a pipeline, and may end another one just before it reaches this process.

@@ -1,13 +1,13 @@
 //! Computes the state and the counts of a job from its ledger (the stored outcomes of its inputs). No I/O.
 
-use crate::observe::Leftovers;
-use crate::run::job::ledger::Totals;
 use crate::run::job::record::word::display;
 use crate::run::job::record::{End, Record};
 use serde_json::json;
 use std::time::{Duration, UNIX_EPOCH};
-use work_queue::base::ExitCode;
-use work_queue::output::Fields;
+use wq_base::ExitCode;
+use wq_base::output::Fields;
+use wq_ledger::Totals;
+use wq_observer::observe::Leftovers;
 
 pub const INCOMPLETE: &str = "its list was not sent completely";
 

@@ -1,5 +1,5 @@
 use super::*;
-use crate::run::job::ledger::Counts;
+use wq_ledger::Counts;
 
 /// The state and the counts of a job of ten inputs, of which `done` have succeeded.
 fn figures(

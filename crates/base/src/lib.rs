@@ -1,0 +1,55 @@
+//! What every other crate needs: faults and exit codes, broker URLs, signals, threads, text, time and output.
+//!
+//! It never talks to a broker. Start reading at `fault`, then [`output::Report`], through which all messages are printed.
+//!
+//! - [`output`]: text, JSON events and progress bars.
+//! - [`terms`]: the words that differ between messages about a queue and messages about a job.
+//! - [`stderr`]: finds the line of a command's stderr that explains a failure.
+//! - [`refusal`]: explains the broker's error replies.
+//! - [`disk`], [`system`] and [`private_broker`]: describe this machine.
+//! - [`helper`]: runs this executable in another role.
+//! - [`job_control`]: handles Ctrl+Z, and knows whether Ctrl+C reaches this process.
+//! - [`number_map`]: a compact map from numbers to small values.
+
+mod body_line;
+mod body_values;
+mod concealment;
+pub mod disk;
+mod endpoint;
+mod fault;
+mod file;
+pub mod helper;
+mod init;
+pub mod job_control;
+pub mod number_map;
+mod numbers;
+pub mod output;
+mod password;
+pub mod private_broker;
+pub mod refusal;
+mod signals;
+pub mod stderr;
+pub mod system;
+pub mod terms;
+mod text;
+mod threads;
+mod time;
+
+pub use body_line::{line, truncated_line};
+pub use body_values::{join_values, split_values};
+pub use concealment::{CONCEALED, disable_process_inspection};
+pub use endpoint::{AuthMechanism, Endpoint, Scheme, UrlOptions, split_urls, with_password};
+pub use fault::{ExitCode, Fault, Kind, Limit, Reply};
+pub use file::{read_bounded, replace_file, state_home, try_lock, working_directory};
+pub use init::{is_pid_1, supervise};
+pub use numbers::positive;
+pub use password::Password;
+pub use signals::{
+    SignalEscalation, is_ignored, keep_hangup_ignored, on_signal, request_stop, signal_flag,
+};
+pub use text::{BOM, counted, escape, is_terminal_control, quoted, redact, strip_bom};
+pub use threads::{
+    InterruptHandle, WhenInterrupted, concurrently, interrupt_handle, interruptible,
+    is_interrupted, lock, run_with_timeout, sleep_until, spawn,
+};
+pub use time::{Backoff, duration, duration_in, jittered, milliseconds, now_ms, rounded};

@@ -1,0 +1,33 @@
+//! The configuration of a worker that runs tasks, independent of the command line.
+
+use crate::core::Settings;
+use crate::host::HostLimits;
+use crate::monitoring::ListenAddress;
+use crate::role::Role;
+use std::path::PathBuf;
+use std::time::Duration;
+use wq_amqp::connector::Connector;
+use wq_queue::queues::WorkQueue;
+use wq_template::OutputTemplate;
+
+pub struct Config {
+    pub queue: WorkQueue,
+    pub connector: Connector,
+    pub core: Settings,
+    /// How long a worker without a command simulates work for each dot in a task's body (`--dot`).
+    pub dot: Duration,
+    /// Whether the user may have forgotten the command, because neither a command nor `--dot` was given.
+    pub may_lack_command: bool,
+    /// Whether the command gets its task on stdin although the user did not ask for that. This is the fallback for a
+    /// command without a placeholder such as `{}`.
+    pub defaults_to_stdin: bool,
+    /// Whether the worker exits with 1 if a task has failed permanently (`--fail`).
+    pub fail: bool,
+    pub role: Role,
+    /// The template of `--output`.
+    pub output: Option<OutputTemplate>,
+    pub log_dir: Option<PathBuf>,
+    pub metrics: Option<ListenAddress>,
+    pub host: HostLimits,
+    pub records_history: bool,
+}

@@ -1,0 +1,251 @@
+//! The connection on which the worker receives tasks. It declares the work queue, starts consumers, and acknowledges or
+//! requeues deliveries.
+
+use crate::core::{Ack, Counts, Input};
+use crossbeam_channel::Receiver;
+use std::cell::Cell;
+use std::time::Duration;
+use wq_amqp::{
+    AckMode, AckToken, BrokerVersion, Channel, Connection, ConsumeOptions, ConsumerEvent,
+    Consuming, Declared, Delivery, Prefetch,
+};
+use wq_base::{Fault, Kind, refusal};
+use wq_queue::queues::{
+    Declare, KnownQueue, QueueType, WorkQueue, consumer_timeout, inspect, verify_zeros,
+};
+
+/// The first RabbitMQ version in which a task that is requeued to a quorum queue keeps its position and does not count
+/// towards the delivery limit.
+const FIRST_WITH_FREE_REQUEUE: BrokerVersion = (4, 3);
+
+/// An open connection to the work queue.
+pub(crate) struct QueueConnection<'a> {
+    connection: &'a mut Connection,
+    queue: &'a WorkQueue,
+    /// The queue's actual type, as far as it is known.
+    queue_type: Option<QueueType>,
+    /// Earlier channels, which have no consumer but stay open until their deliveries are acknowledged or requeued.
+    retired: Vec<Channel>,
+    /// Whether the queue is known to have had a leader (the node that serves a quorum queue) when it was last counted.
+    /// Any message or consumer count above zero proves this, since a queue without a leader reports only zeros.
+    had_leader: Cell<bool>,
+}
+
+impl<'a> QueueConnection<'a> {
+    pub(crate) fn new(
+        connection: &'a mut Connection,
+        queue: &'a WorkQueue,
+        queue_type: Option<QueueType>,
+    ) -> Self {
+        Self {
+            connection,
+            queue,
+            queue_type,
+            retired: Vec::new(),
+            had_leader: Cell::new(false),
+        }
+    }
+
+    /// Returns the underlying connection, for components that open their own channel.
+    pub(crate) fn amqp(&mut self) -> &mut Connection {
+        self.connection
+    }
+
+    pub(crate) fn queue_type(&self) -> Option<QueueType> {
+        self.queue_type
+    }
+
+    /// Opens a channel and declares the queue.
+    pub(crate) fn open_channel(&mut self) -> Result<(Channel, KnownQueue), Fault> {
+        let (channel, known) = self.queue.open(self.connection)?;
+        self.queue_type = known.queue_type.or(self.queue_type);
+        Ok((channel, known))
+    }
+
+    /// Builds the `Input::Opened` that tells the worker's state machine the properties of the declared queue.
+    pub(crate) fn opened(&self, known: &KnownQueue) -> Input {
+        Input::Opened {
+            has_unknown_arguments: known.has_unknown_arguments,
+            requeue_is_free: self.is_quorum()
+                && self.connection.version() >= FIRST_WITH_FREE_REQUEUE,
+        }
+    }
+
+    /// Keeps a channel that has no consumer open until all its deliveries are acknowledged or requeued.
+    pub(crate) fn retire(&mut self, channel: Channel) {
+        self.retired.push(channel);
+        self.retired.retain(Channel::has_unsettled);
+    }
+
+    /// Starts a consumer on `channel`. Returns `None` if the broker refused the consumer timeout and closed the
+    /// channel; the caller must then try again on a new channel.
+    pub(crate) fn subscribe<'s>(
+        &'s mut self,
+        channel: &'s Channel,
+        prefetch: Prefetch,
+        ack: Ack,
+    ) -> Result<Option<Subscription<'s, 'a>>, Fault> {
+        let mut options = ConsumeOptions::new(prefetch);
+        if ack == Ack::Auto {
+            options.ack_mode = AckMode::Automatic;
+        } else {
+            let assumed_type = self.queue_type.unwrap_or(QueueType::Quorum);
+            options.timeout = consumer_timeout(assumed_type, self.connection.version());
+        }
+
+        match channel.consume(self.connection, self.queue.name.as_str(), options) {
+            Ok(consumer) => Ok(Some(Subscription {
+                owner: self,
+                consumer,
+            })),
+            // Only a classic queue refuses the consumer timeout. With `--no-declare`, this refusal is how the worker
+            // learns the queue's type.
+            Err(fault) if options.timeout.is_some() && is_timeout_refused(&fault) => {
+                self.queue_type = Some(QueueType::Classic);
+                Ok(None)
+            }
+            Err(fault) => Err(self.explain_missing(fault, " just after it was declared")),
+        }
+    }
+
+    /// Creates a subscription that receives no deliveries. It can still acknowledge or requeue earlier deliveries, and
+    /// count the tasks in the queue.
+    pub(crate) fn without_consumer<'s>(&'s mut self, channel: &'s Channel) -> Subscription<'s, 'a> {
+        Subscription {
+            consumer: channel.without_consumer(self.connection),
+            owner: self,
+        }
+    }
+
+    fn is_quorum(&self) -> bool {
+        self.queue_type == Some(QueueType::Quorum)
+    }
+
+    /// Returns the queue's message and consumer `counts`, after checking that they are not the false zeros that a
+    /// quorum queue reports while it has no leader node. The check ([`verify_zeros`]) needs an extra channel, so it is
+    /// skipped if the previous counts were not all zero.
+    fn verified(&self, counts: Declared) -> Result<Declared, Fault> {
+        let had_leader = self.had_leader.replace(!counts.is_blank());
+        if self.is_quorum() && !had_leader {
+            return verify_zeros(self.connection, &self.queue.name, counts);
+        }
+        Ok(counts)
+    }
+
+    /// Turns the error for a missing work queue into the error for a lost connection, so that the worker reconnects and
+    /// declares the queue again. Any other error is returned unchanged. With `--no-declare`, no error is changed.
+    fn explain_missing(&self, fault: Fault, when: &str) -> Fault {
+        let name = &self.queue.name;
+        let is_missing = |reply| refusal::is_missing(reply, name.as_str());
+        if self.queue.declare == Declare::Yes && fault.reply().is_some_and(is_missing) {
+            return Fault::new(Kind::Lost, format!("queue `{name}` was deleted{when}"));
+        }
+        fault
+    }
+}
+
+/// A consumer of the work queue. After the consumer is cancelled, the subscription can still acknowledge or requeue
+/// deliveries, and count the tasks in the queue.
+pub(crate) struct Subscription<'s, 'a> {
+    owner: &'s mut QueueConnection<'a>,
+    consumer: Consuming<'s>,
+}
+
+impl Subscription<'_, '_> {
+    /// Waits up to `timeout` for the next event of the consumer or the next message in `inbox`.
+    pub(crate) fn wait<T>(&mut self, inbox: &Receiver<T>, timeout: Duration) -> ConsumerEvent<T> {
+        self.consumer.wait(inbox, timeout)
+    }
+
+    /// Returns the consumer's next event if it has already arrived, without waiting.
+    pub(crate) fn try_receive<T>(&mut self) -> Option<ConsumerEvent<T>> {
+        self.consumer.try_delivery()
+    }
+
+    /// Cancels the consumer, and returns the deliveries that arrived before the broker's reply.
+    pub(crate) fn cancel(&mut self) -> Result<Vec<Delivery>, Fault> {
+        self.consumer.cancel()
+    }
+
+    pub(crate) fn acknowledge(&mut self, tokens: &[AckToken]) -> Result<(), Fault> {
+        self.on_each_channel(|channel| channel.ack_all(tokens.iter().copied()))?;
+        self.owner.retired.retain(Channel::has_unsettled);
+        Ok(())
+    }
+
+    pub(crate) fn requeue(&self, token: AckToken) -> Result<(), Fault> {
+        self.on_each_channel(|channel| channel.requeue(token))
+    }
+
+    /// Calls `settle`, which acknowledges or requeues deliveries, on the current channel and on all earlier channels
+    /// that are still open, even if a call fails. Trying every channel is safe, because a channel ignores the
+    /// deliveries of other channels.
+    fn on_each_channel(&self, settle: impl Fn(&Channel) -> Result<(), Fault>) -> Result<(), Fault> {
+        let channels = self.owner.retired.iter().chain([self.consumer.channel()]);
+        channels.map(settle).fold(Ok(()), Result::and)
+    }
+
+    /// Counts the tasks in `delay_queues`, and then in the work queue. Returns `None` if a queue is unavailable, so
+    /// that its count cannot be trusted.
+    pub(crate) fn count(&self, delay_queues: &[String]) -> Result<Option<Counts>, Fault> {
+        match self.try_count(delay_queues) {
+            Err(fault) if fault.is_unavailable() => Ok(None),
+            counts => counts.map(Some),
+        }
+    }
+
+    fn try_count(&self, delay_queues: &[String]) -> Result<Counts, Fault> {
+        let mut delayed = 0_u32;
+        for queue in delay_queues {
+            delayed = delayed.saturating_add(self.count_delayed(queue)?);
+        }
+
+        // The queue is counted on the consumer's own channel, so that the reply arrives after all earlier deliveries.
+        let found = self
+            .consumer
+            .channel()
+            .count(self.owner.queue.name.as_str());
+        let found = found.map_err(|fault| self.owner.explain_missing(fault, ""))?;
+        let found = self.owner.verified(found)?;
+
+        Ok(Counts {
+            ready: found.ready,
+            delayed,
+            consumers: found.consumers,
+            includes_cancelled: self.owner.is_quorum(),
+        })
+    }
+
+    /// Counts the tasks in a delay queue (where retries wait), using the consumer's channel because the broker's
+    /// `max-channels` may not allow a second channel. If the queue was deleted, the broker closes the channel. That is
+    /// reported as a lost connection, so that the worker reconnects.
+    fn count_delayed(&self, queue: &str) -> Result<u32, Fault> {
+        match self.consumer.channel().count(queue) {
+            Ok(found) => Ok(found.ready),
+            Err(fault) if fault.kind == Kind::Queue => {
+                Err(Fault::new(Kind::Lost, fault.to_string()))
+            }
+            Err(fault) => Err(fault),
+        }
+    }
+
+    /// Finds out why the broker cancelled the consumer.
+    pub(crate) fn explain_cancellation(&mut self) -> Result<String, Fault> {
+        let WorkQueue { name, declare, .. } = self.owner.queue;
+        let reason = match (inspect(self.owner.connection, name.as_str())?, declare) {
+            (None, Declare::Yes) => "was deleted; declaring it again",
+            (None, Declare::No) => "was deleted; checking whether it exists again",
+            (Some(_), _) => "moved to another node; consuming again",
+        };
+
+        Ok(format!(
+            "the broker cancelled the consumer: queue `{name}` {reason}"
+        ))
+    }
+}
+
+/// Whether `fault` says that the queue's type does not support the consumer argument `x-consumer-timeout`.
+pub(super) fn is_timeout_refused(fault: &Fault) -> bool {
+    let reply = fault.reply();
+    reply.is_some_and(|reply| reply.code == 406 && reply.text.contains("x-consumer-timeout"))
+}

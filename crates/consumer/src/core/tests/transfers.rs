@@ -1,0 +1,162 @@
+//! The stages of `--transfer`. The files of the tasks are numbered in the order of their requests.
+
+use super::super::testing::task;
+use super::*;
+use wq_slots::FetchEnd;
+
+/// A worker with one slot and a fixed prefetch count, which runs `a`, and is fetching `b` and `c`.
+fn running() -> Script {
+    let mut script = Script::new(Settings {
+        transfers: true,
+        prefetch: prefetch(9),
+        ..settings()
+    });
+    assert_eq!(script.deliver(&task("a")), ["fetch a as 1"]);
+    for body in ["b", "c", "d", "e"] {
+        assert!(script.deliver(&task(body)).is_empty());
+    }
+
+    script.advance_clock(0.5);
+    let actions = arrive(&mut script, 1);
+    assert!(
+        has(&actions, "start a in 0") && has(&actions, "fetch c as 3"),
+        "{actions:?}"
+    );
+    assert!(!has(&actions, "fetch d"), "{actions:?}");
+    script
+}
+
+fn arrive(script: &mut Script, files: u64) -> Vec<String> {
+    script.on(Input::Fetched(files, FetchEnd::Arrived))
+}
+
+/// Lets the command in the slot succeed after a second.
+fn end_command(script: &mut Script) -> Vec<String> {
+    script.advance_clock(1.0);
+    script.on(Input::Returning(0))
+}
+
+fn commit(script: &mut Script, files: u64) -> Vec<String> {
+    script.on(Input::Returned(files, Ok(ExitStatus::Exit(0).into())))
+}
+
+fn has(actions: &[String], start: &str) -> bool {
+    actions.iter().any(|action| action.starts_with(start))
+}
+
+#[test]
+fn the_next_task_starts_while_the_last_output_returns() {
+    let mut script = running();
+    assert!(!has(&arrive(&mut script, 2), "start"));
+
+    let actions = end_command(&mut script);
+    assert!(
+        has(&actions, "start b in 0") && !has(&actions, "ack"),
+        "{actions:?}"
+    );
+
+    let status = script.worker.status(script.now.instant);
+    assert_eq!(
+        [status.running, status.fetching, status.returning],
+        [1, 2, 1]
+    );
+    assert!(has(&commit(&mut script, 1), "ack 1"));
+}
+
+#[test]
+fn a_task_overtakes_one_whose_files_are_late_unless_there_is_one_slot() {
+    for slots in [1, 2] {
+        let mut script = running();
+        script.worker.settings.slots = slots;
+
+        let mut actions = arrive(&mut script, 3);
+        actions.extend(end_command(&mut script));
+        assert_eq!(has(&actions, "start c"), slots > 1, "{actions:?}");
+    }
+}
+
+#[test]
+fn no_command_starts_while_returns_pile_up() {
+    let mut script = running();
+    for files in 2..=3 {
+        arrive(&mut script, files);
+        assert!(has(&end_command(&mut script), "start"));
+    }
+
+    arrive(&mut script, 4);
+    assert!(!has(&end_command(&mut script), "start"));
+    assert!(has(&commit(&mut script, 1), "start d"));
+}
+
+#[test]
+fn a_stopping_worker_starts_no_task_that_has_arrived_and_awaits_its_returns() {
+    let mut script = running();
+    arrive(&mut script, 2);
+
+    let actions = script.on(Input::Signal);
+    assert!(
+        has(&actions, "discard 2") && has(&actions, "discard 3"),
+        "{actions:?}"
+    );
+    script.on(Input::ConsumerStopped);
+    for number in 1..=4 {
+        script.confirmed(number);
+    }
+
+    let actions = end_command(&mut script);
+    assert!(
+        !has(&actions, "start") && !has(&actions, "end"),
+        "{actions:?}"
+    );
+    assert!(has(&commit(&mut script, 1), "end signal"));
+}
+
+#[test]
+fn a_pause_requeues_a_task_that_has_arrived() {
+    let mut script = running();
+    arrive(&mut script, 2);
+
+    script.on(Input::Hold(HoldCause::Paused, String::new()));
+    assert!(!has(&end_command(&mut script), "start"));
+
+    let actions = script.on(Input::ConsumerStopped);
+    assert!(
+        has(&actions, "publish 1 b to work") && has(&actions, "discard 2"),
+        "{actions:?}"
+    );
+}
+
+#[test]
+fn only_a_task_that_has_not_started_is_given_up_and_the_worker_then_takes_none_for_a_while() {
+    let mut script = running();
+    assert!(script.on(Input::GiveUp(1)).is_empty());
+
+    let actions = script.on(Input::GiveUp(3));
+    assert!(
+        has(&actions, "cancel") && has(&actions, "publish 1 c to work"),
+        "{actions:?}"
+    );
+    assert!(!has(&script.on(Input::ConsumerStopped), "consume"));
+
+    script.advance_clock(1.1);
+    assert!(has(&script.on(Input::Time), "consume"));
+}
+
+#[test]
+fn the_files_of_a_waiting_task_outlast_a_lost_connection() {
+    let mut script = Script::new(Settings {
+        transfers: true,
+        max_redeliveries: 0,
+        ..settings()
+    });
+    let large = task("large");
+    script.deliver(&large);
+
+    let lost = Input::ConnectionLost(Fault::new(Kind::Lost, "lost"));
+    assert!(!has(&script.on(lost), "discard"));
+    script.channel += 1;
+    script.connect();
+
+    assert!(!has(&script.redeliver(&large), "fetch"));
+    assert!(has(&arrive(&mut script, 1), "start large"));
+}

@@ -1,0 +1,127 @@
+//! Checks for likely mistakes, before the worker consumes its first task.
+
+use super::EventLoop;
+use crate::config::Config;
+use crate::core::{Ack, DISTANT, Input, OnFailure};
+use crate::publishing::missing;
+use std::io::{self, IsTerminal as _};
+use std::time::Duration;
+use wq_amqp::Connection;
+use wq_base::{Fault, Kind};
+use wq_observer::completion::check_may_watch;
+use wq_queue::queues::{
+    Auxiliary, Declare, Destination, inspect, inspect_briefly, version_warning,
+};
+
+/// A queue with more tasks than this probably holds a real job rather than the tutorial's examples.
+const MAX_TUTORIAL_TASKS: u32 = 100;
+
+const COUNTDOWN_SECONDS: u32 = 5;
+
+impl EventLoop<'_> {
+    pub(super) fn preflight(&mut self, connection: &mut Connection) -> Result<(), Fault> {
+        let Config {
+            queue,
+            core,
+            may_lack_command,
+            ..
+        } = self.config;
+
+        if let Some(warning) = version_warning(connection.version(), &queue.name) {
+            self.reporter.warn_always(&warning);
+        }
+        if core.exit.until_done.is_some() {
+            check_may_watch(connection, &queue.name)?;
+            self.look_for_delay_queues(connection);
+        }
+        if *may_lack_command && core.ack != Ack::Never {
+            self.warn_about_forgotten_command(connection)?;
+        }
+        if queue.declare == Declare::No && !core.is_simulated {
+            self.warn_about_missing_queues(connection)?;
+        }
+        Ok(())
+    }
+
+    /// Tells the worker's state machine if the job has delay queues (which hold retries and delayed tasks). If so,
+    /// `--until-done` must begin checking for the job's end right at startup. A worker with a long round trip to the
+    /// broker always begins at startup, so this function does nothing there.
+    fn look_for_delay_queues(&mut self, connection: &mut Connection) {
+        if connection.round_trip() >= DISTANT {
+            return;
+        }
+
+        let index = Auxiliary::DelayIndex.name(&self.config.queue.name);
+        // The connection's cached idle channel is closed before another is opened, because the broker may allow only
+        // one channel.
+        connection.spare = None;
+        if matches!(inspect_briefly(connection, &index), Ok(Some(_))) {
+            self.input(Input::HasDelayQueues);
+        }
+    }
+
+    /// Warns if a worker without a command is about to empty a long queue by simulating work. On a terminal, also gives
+    /// the user time to interrupt.
+    fn warn_about_forgotten_command(&mut self, connection: &mut Connection) -> Result<(), Fault> {
+        let queue = &self.config.queue.name;
+        let channel = connection.channel()?;
+        let waiting = match channel.count(queue.as_str()) {
+            Ok(found) => found.ready,
+            // There is nothing to warn about if the queue is missing, or the account may consume from it but not
+            // inspect it.
+            Err(fault) if matches!(fault.kind, Kind::Refused | Kind::Queue) => return Ok(()),
+            Err(fault) => return Err(fault),
+        };
+        connection.spare = Some(channel);
+
+        if waiting <= MAX_TUTORIAL_TASKS {
+            return Ok(());
+        }
+        self.reporter.warn_always(&format!(
+            "no COMMAND: the {waiting} tasks in queue `{queue}` will be removed without being run; \
+             add `-- COMMAND`, or `--dot 1s` if you mean to simulate work"
+        ));
+        if io::stderr().is_terminal() {
+            self.count_down();
+        }
+        Ok(())
+    }
+
+    /// Gives the user a few seconds to interrupt the worker.
+    fn count_down(&mut self) {
+        for seconds in (1..=COUNTDOWN_SECONDS).rev() {
+            self.reporter
+                .warn_always(&format!("starting in {seconds}s; Ctrl+C keeps the tasks"));
+            if self.wait_until(Duration::from_secs(1), |event_loop| {
+                event_loop.core.is_stopping()
+            }) {
+                break;
+            }
+        }
+    }
+
+    /// With `--no-declare`, warns if a queue for failed tasks is missing. This is not an error,
+    /// since no task may ever fail.
+    fn warn_about_missing_queues(&self, connection: &mut Connection) -> Result<(), Fault> {
+        let Config { queue, core, .. } = self.config;
+        let policy = &core.policy;
+        let may_dead_letter = matches!(policy.on_failure, OnFailure::Retry | OnFailure::DeadLetter)
+            || core.max_redeliveries > 0
+            || !policy.fatal_exit.is_empty();
+
+        let delays = policy.retry_delays().into_iter();
+        let mut destinations: Vec<_> = delays.map(Destination::Delay).collect();
+        if may_dead_letter {
+            destinations.push(Destination::Dead(core.dead_letters.clone()));
+        }
+
+        for destination in destinations {
+            let name = destination.queue(&queue.name);
+            if inspect(connection, &name)?.is_none() {
+                self.reporter.warn(&missing(&name).to_string());
+                break;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,199 @@
+//! The rules of `--output`, without I/O: [`judge`] decides whether an input runs, [`fate_of_old_output`] what happens to
+//! the output that it replaces, and [`fate_of_attempt`] what happens to the other files of its attempt.
+
+/// What exists under the output's final name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Found {
+    Nothing,
+    EmptyFile,
+    File,
+    EmptyDirectory,
+    Directory,
+}
+
+impl Found {
+    fn is_directory(self) -> bool {
+        matches!(self, Self::EmptyDirectory | Self::Directory)
+    }
+}
+
+/// How the input files compare with those in the output's stamp.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Inputs {
+    Same,
+    /// Some input files are gone, and the others are unchanged.
+    Fewer,
+    Changed,
+}
+
+/// What has happened to an output since it was stamped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Condition {
+    Unchanged,
+    /// Only its time differs, although that may hide an edit.
+    Touched,
+    Edited,
+}
+
+/// What the stamp of an output says.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Origin {
+    pub inputs: Inputs,
+    pub is_same_command: bool,
+    /// Whether something that the input named was lost while the command ran.
+    pub has_consumed: bool,
+    pub condition: Condition,
+}
+
+impl Origin {
+    /// Whether the output is still what the command has made.
+    pub(super) fn is_intact(self) -> bool {
+        self.condition == Condition::Unchanged
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Facts {
+    pub found: Found,
+    /// `None` if the output has no stamp.
+    pub origin: Option<Origin>,
+    pub is_older_than_input: bool,
+    /// Whether the output is itself a file that the command would read.
+    pub is_input: bool,
+    /// Whether the output is a directory that contains a file which the input names.
+    pub holds_input: bool,
+    pub is_forced: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Decision {
+    Make,
+    Skip(Skip),
+    /// `--force` would replace a directory that contains the input.
+    Refuse,
+}
+
+/// Why an input succeeds without running.
+#[derive(Clone, Copy, Debug, serde::Deserialize, PartialEq, Eq, serde::Serialize)]
+pub enum Skip {
+    UpToDate,
+    /// The output is up to date, but another command has made it.
+    OtherCommand,
+    /// The output is the input file itself.
+    InPlace,
+    /// The input has changed, but the output is a directory, which may hold the user's later work.
+    StaleDirectory,
+}
+
+/// Decides whether the command must run to make the output, or whether the input is skipped or refused.
+pub(super) fn judge(facts: Facts) -> Decision {
+    // An empty directory counts as no output, unless a command has made it or the command reads it.
+    let is_stamped = facts.origin.is_some();
+    let is_placeholder = facts.found == Found::EmptyDirectory && !is_stamped && !facts.is_input;
+    if facts.found == Found::Nothing || is_placeholder {
+        return Decision::Make;
+    }
+
+    if let Some(skip) = protect_input(facts) {
+        return Decision::Skip(skip);
+    }
+
+    if facts.is_forced && facts.holds_input {
+        Decision::Refuse
+    } else if facts.is_forced {
+        Decision::Make
+    } else {
+        judge_without_force(facts)
+    }
+}
+
+/// Without `--force`, only a stale file is made again. A directory may hold the user's later work.
+fn judge_without_force(facts: Facts) -> Decision {
+    // As under make, `touch` decides whether an output is up to date.
+    let origin = facts
+        .origin
+        .filter(|origin| origin.condition != Condition::Touched);
+    let is_stale = match origin {
+        Some(origin) => origin.inputs == Inputs::Changed,
+        None => facts.is_older_than_input,
+    };
+    let is_from_other_command = origin.is_some_and(|origin| !origin.is_same_command);
+
+    if is_stale && facts.found.is_directory() {
+        Decision::Skip(Skip::StaleDirectory)
+    } else if is_stale {
+        Decision::Make
+    } else if is_from_other_command {
+        Decision::Skip(Skip::OtherCommand)
+    } else {
+        Decision::Skip(Skip::UpToDate)
+    }
+}
+
+/// Returns why an output that is its own input file stays as it is. Such a file may be replaced only if it was made for
+/// this same input, as a download is.
+fn protect_input(facts: Facts) -> Option<Skip> {
+    if !facts.is_input {
+        return None;
+    }
+    let Some(origin) = facts.origin.filter(|origin| origin.is_intact()) else {
+        return Some(Skip::InPlace);
+    };
+
+    // A stamp with further input files shows that the file was made for another input.
+    match origin.inputs {
+        Inputs::Fewer if origin.is_same_command => Some(Skip::UpToDate),
+        Inputs::Fewer => Some(Skip::InPlace),
+        Inputs::Same | Inputs::Changed => None,
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fate {
+    Delete,
+    /// The files may be the only copy of something, so they stay in a hidden directory beside the output.
+    SetAside,
+}
+
+/// Decides what happens to the existing output when the new output is complete.
+pub(super) fn fate_of_old_output(facts: Facts) -> Fate {
+    let may_be_only_copy = match (facts.found, facts.origin) {
+        (Found::Nothing | Found::EmptyFile | Found::EmptyDirectory, _) => false,
+        (found, None) => found.is_directory(),
+        (_, Some(origin)) if facts.is_forced => origin.inputs == Inputs::Fewer,
+        (_, Some(origin)) => origin.has_consumed || !origin.is_intact(),
+    };
+
+    if may_be_only_copy {
+        Fate::SetAside
+    } else {
+        Fate::Delete
+    }
+}
+
+/// What has happened to the files that an input names since an attempt started. Later variants are worse.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Loss {
+    Nothing,
+    /// Every name still exists, but a file may have other content, as after a log was rotated.
+    Content,
+    /// A file or directory is gone, perhaps from inside a directory.
+    Name,
+}
+
+/// The facts about an attempt that has ended.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Remains {
+    /// Whether the attempt's directory still has any file.
+    pub has_files: bool,
+    pub loss: Loss,
+}
+
+/// Decides what happens to the directory of an attempt that has ended.
+pub(super) fn fate_of_attempt(remains: Remains) -> Fate {
+    if remains.has_files && remains.loss != Loss::Nothing {
+        Fate::SetAside
+    } else {
+        Fate::Delete
+    }
+}

@@ -1,0 +1,65 @@
+//! The options that apply to all outputs of a worker.
+
+use super::sharing::Sharing;
+use super::short_digest;
+use super::sizes::Sizes;
+use super::warning::Warning;
+use std::ffi::OsString;
+use std::sync::Arc;
+use std::time::UNIX_EPOCH;
+use wq_template::OutputTemplate;
+
+/// What happens to the files that a command creates beside `{out}`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExtraFiles {
+    Keep,
+    Delete,
+}
+
+/// The options of `--output`, and what they need to know about the command.
+#[derive(Clone, Debug)]
+pub struct OutputSettings {
+    pub(super) template: OutputTemplate,
+    pub(super) command_digest: u64,
+    /// Whether the command gets the values from which the output's name is built. If it does not, a column that names
+    /// the output is only a destination, and no input file.
+    pub(super) passes_name: bool,
+    pub(super) sizes: Arc<Sizes>,
+    pub(super) sharing: Arc<Sharing>,
+    /// When this process started, in nanoseconds since 1970.
+    pub(super) started_at: i128,
+    pub is_forced: bool,
+    pub extra_files: Option<ExtraFiles>,
+    /// Whether the command gets copies of the input files, as under `--transfer`.
+    pub works_on_copies: bool,
+    /// The templates of further input files, from `--transferfile`.
+    pub companions: Vec<OutputTemplate>,
+}
+
+impl OutputSettings {
+    pub fn new(template: OutputTemplate, command: &[OsString]) -> Self {
+        Self {
+            command_digest: short_digest(command.join("\0".as_ref()).as_encoded_bytes()),
+            passes_name: template.has_placeholders_of(command),
+            template,
+            sizes: Arc::default(),
+            sharing: Arc::default(),
+            started_at: UNIX_EPOCH
+                .elapsed()
+                .map_or(0, |time| time.as_nanos().try_into().unwrap_or(0)),
+            is_forced: false,
+            extra_files: None,
+            works_on_copies: false,
+            companions: Vec::new(),
+        }
+    }
+
+    /// Returns the warnings that are still due when the last input has ended.
+    pub fn last_warnings(&self) -> Vec<Warning> {
+        self.sharing.release()
+    }
+
+    pub fn template(&self) -> &OutputTemplate {
+        &self.template
+    }
+}

@@ -1,0 +1,113 @@
+//! Returns what a command has made, or its error, to the user's machine.
+
+use super::arrival::Arrival;
+use super::results::Selection;
+use crate::output_file::AttemptEnd;
+use crate::transfer::error::TransferError;
+use crate::transfer::link::MustStop;
+use crate::transfer::messages::{CommandReport, Verdict};
+use crate::transfer::tree::{Destination, send_files, size_of_tree};
+use std::path::PathBuf;
+use wq_base::disk;
+
+/// The files that are to return, which are all in the directory of `{out}`.
+pub struct Parcel {
+    arrival: Arrival,
+    names: Vec<PathBuf>,
+    report: CommandReport,
+    warning: Option<String>,
+}
+
+/// What has become of a successful command's files.
+pub struct Returned {
+    /// The answer of the user's machine. `None` without `--output`.
+    pub end: Option<AttemptEnd>,
+    /// The warning about files that have stayed behind, if one is due.
+    pub warning: Option<String>,
+}
+
+impl Parcel {
+    pub(super) fn new(arrival: Arrival, selection: Selection, report: CommandReport) -> Self {
+        let moved = selection
+            .from_work
+            .iter()
+            .filter_map(|path| path.file_name());
+        let mut names = selection.from_out;
+        names.extend(moved.map(PathBuf::from));
+
+        Self {
+            arrival,
+            names,
+            report,
+            warning: selection.warning,
+        }
+    }
+
+    /// Whether this is an output that nothing but a fault would keep from being committed.
+    pub fn is_likely_accepted(&self) -> bool {
+        matches!(&self.report, CommandReport::Succeeded(success) if !self.names.is_empty() && success.complaints.is_empty())
+    }
+
+    /// Whether the user's machine may yet change the command's outcome.
+    fn needs_verdict(&self) -> bool {
+        match &self.report {
+            CommandReport::Succeeded(success) => {
+                !self.names.is_empty() || !success.complaints.is_empty()
+            }
+            CommandReport::Failed { stderr } => disk::mentions_full_disk(stderr),
+        }
+    }
+
+    /// Sends the report and the files, and waits until the user's machine has committed or refused them.
+    pub fn send(mut self, must_stop: MustStop) -> Result<Returned, TransferError> {
+        self.arrival.stream.must_stop = must_stop;
+        let sent = self.send_report();
+
+        // Otherwise the report only serves for hints and estimates, so nothing depends on its arrival.
+        if !self.needs_verdict() {
+            return Ok(Returned {
+                end: None,
+                warning: None,
+            });
+        }
+
+        match sent {
+            // The user's machine says why before it closes the stream early.
+            Ok(()) | Err(TransferError::Closed) => {}
+            Err(error) => return Err(error),
+        }
+
+        let end = match self.arrival.stream.receive()? {
+            Verdict::Accepted => None,
+            Verdict::Ended(end) => Some(end),
+            Verdict::Missed(reason) => return Err(TransferError::Impossible(reason)),
+            Verdict::Elsewhere => return Err(TransferError::Elsewhere),
+            Verdict::NoRoom => return Err(TransferError::NoRoomForOutput),
+        };
+        Ok(Returned {
+            end,
+            warning: self.warning,
+        })
+    }
+
+    fn send_report(&mut self) -> Result<(), TransferError> {
+        let out = self.arrival.directory.out();
+        let size = self
+            .names
+            .iter()
+            .map(|name| size_of_tree(&out.join(name)))
+            .sum();
+        if let CommandReport::Succeeded(success) = &mut self.report {
+            success.size = size;
+        }
+
+        let stream = &mut self.arrival.stream;
+        stream.announce(size);
+        stream.send(&self.report)?;
+
+        if self.names.is_empty() {
+            return stream.flush();
+        }
+        send_files(stream, &out, &self.names, Destination::User).map(drop)
+    }
+}

@@ -1,0 +1,175 @@
+//! Tells the user, once each, what has stayed behind, and prints the warnings of `--output`.
+
+use super::Server;
+use super::companions::Companions;
+use crate::output_file::{ExtraFiles, Warning, enumerated};
+use crate::transfer::missing::Journey;
+use crate::transfer::names::{self, below_directory};
+use std::collections::{BTreeSet, HashMap};
+use std::path::{Path, PathBuf};
+use wq_base::output::Report;
+
+/// How many ways to send a missing file are pointed out.
+const MAX_HINTS: usize = 3;
+
+const WHOLE_DIRECTORY: &str = "--transfer copies only what is below the working directory";
+
+pub(super) struct Advice {
+    pub report: Report,
+    counts: HashMap<&'static str, u64>,
+    remedies: BTreeSet<String>,
+    companions: Companions,
+}
+
+impl Advice {
+    pub(super) fn new(report: Report) -> Self {
+        Self {
+            report,
+            counts: HashMap::new(),
+            remedies: BTreeSet::new(),
+            companions: Companions::default(),
+        }
+    }
+
+    pub(super) fn warn(&mut self, warning: &Warning) {
+        match warning.text_for(self.count(warning.into())) {
+            Some(text) if warning.is_note() => self.report.note(&text),
+            Some(text) => self.report.warn_always(&text),
+            None => {}
+        }
+    }
+
+    /// Points out a file that the failed command with this `stderr` seems to have missed.
+    pub(super) fn on_failure(&mut self, journey: &Journey<'_>, stderr: &[u8]) {
+        if let Some(hint) = self.new_hint(journey, &String::from_utf8_lossy(stderr)) {
+            self.report.warn_always(&hint);
+        }
+    }
+
+    /// Like [`Self::on_failure`], for a command that has succeeded despite its `complaints`.
+    pub(super) fn on_complaints(&mut self, journey: &Journey<'_>, complaints: &str) {
+        if let Some(hint) = self.new_hint(journey, complaints) {
+            self.report.note(&hint);
+        }
+    }
+
+    fn new_hint(&mut self, journey: &Journey<'_>, stderr: &str) -> Option<String> {
+        let names = journey.perhaps_missed(stderr);
+        let is_new = !names.is_empty()
+            && self.remedies.len() < MAX_HINTS
+            && self.remedies.insert(journey.remedy(&names));
+        is_new.then(|| format!("a command seems to miss {}", journey.describe(&names)))
+    }
+
+    /// Points out a file that is named like one of the `files` that travel. See [`Companions::find`].
+    fn on_departure(
+        &mut self,
+        journey: &Journey<'_>,
+        files: &[PathBuf],
+        is_own: impl Fn(&Path) -> bool,
+        is_listed: impl Fn(&Path, &[PathBuf]) -> bool,
+    ) {
+        let names = self
+            .companions
+            .find(journey.directory, files, is_own, is_listed);
+        if !names.is_empty() {
+            self.report.note(&format!(
+                "the command may need {}",
+                journey.describe(&names)
+            ));
+        }
+    }
+
+    /// Names the `files` that have been left out of an input.
+    pub(super) fn on_left_out(&mut self, files: &[PathBuf], reason: &'static str) {
+        if !files.is_empty() && self.count(reason) == 1 {
+            self.report.warn(&format!(
+                "{} cannot travel, because {reason}",
+                enumerated(files)
+            ));
+        }
+    }
+
+    pub(super) fn on_lack_of_threads(&mut self, error: &std::io::Error) {
+        if self.count("threads") == 1 {
+            self.report.warn_always(&format!(
+                "cannot start a thread for an input's files: {error}; the input waits; use a smaller -j, or raise `ulimit -u`"
+            ));
+        }
+    }
+
+    /// Says why an input waits although `host` is idle.
+    pub(super) fn on_short_disk(&mut self, host: &str) {
+        if self.count("disk") == 1 {
+            self.report.warn(&format!(
+                "{host}: its disk has too little room for the next input; waiting up to a minute"
+            ));
+        }
+    }
+
+    /// Notes that the message with this `key` applies once more, and returns how often it has applied.
+    fn count(&mut self, key: &'static str) -> u64 {
+        let count = self.counts.entry(key).or_default();
+        *count += 1;
+        *count
+    }
+}
+
+impl Server {
+    /// Tells the user of files that seem to belong to the `existing` files of an input, and stay behind.
+    pub(super) fn advise(
+        &self,
+        journey: &Journey<'_>,
+        existing: &[PathBuf],
+        output: Option<&Path>,
+    ) {
+        let Server { settings, list, .. } = self;
+        let keeps_extras = settings.extra_files == Some(ExtraFiles::Keep);
+        let output = output.and_then(below_directory);
+
+        let is_input = |path: &Path| list.has(path.as_os_str().as_encoded_bytes());
+        let output_of = |input: &Path| {
+            let template = settings.output.as_ref()?.template();
+            below_directory(&template.path(input.as_os_str().as_encoded_bytes()).ok()?)
+        };
+
+        let is_part_of = |path: &Path, output: &Path| {
+            let name = below_directory(path).unwrap_or_default();
+            let is_extra = name
+                .file_name()
+                .is_some_and(|name| names::is_extra_of(name, output));
+            name == output || (keeps_extras && is_extra)
+        };
+        let is_own = |path: &Path| {
+            let name = below_directory(path).unwrap_or_default();
+            journey.sent.iter().any(|sent| name.starts_with(sent))
+                || output
+                    .as_ref()
+                    .is_some_and(|output| is_part_of(path, output))
+        };
+        let is_listed = |path: &Path, neighbours: &[PathBuf]| {
+            let is_made_from = |other: &PathBuf| {
+                output_of(other).is_some_and(|output| is_part_of(path, &output)) && is_input(other)
+            };
+            is_input(path) || neighbours.iter().any(is_made_from)
+        };
+
+        let (below, elsewhere): (Vec<_>, Vec<_>) = existing
+            .iter()
+            .cloned()
+            .partition(|path| below_directory(path).is_some());
+        let relative: Vec<_> = elsewhere
+            .into_iter()
+            .filter(|path| path.is_relative())
+            .collect();
+
+        let mut advice = self.advice();
+        advice.on_left_out(&relative, WHOLE_DIRECTORY);
+        advice.on_departure(
+            journey,
+            &[&below[..], &settings.base_files].concat(),
+            is_own,
+            is_listed,
+        );
+    }
+}

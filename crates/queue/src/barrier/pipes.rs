@@ -1,0 +1,139 @@
+//! Finds the pipes that this process keeps open.
+//!
+//! `new_task` hides its file descriptors from other processes, so it records the name of its input pipe in the history.
+//! All other information comes from `/proc`. On a system without `/proc`, nothing is found.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, Metadata};
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
+use std::{iter, process};
+use wq_base::system::boot_id;
+
+/// The device and inode of a pipe.
+type Pipe = (u64, u64);
+
+/// Pipes, each with the link in `/proc` of a descriptor that has it open.
+type OpenPipes = BTreeMap<Pipe, PathBuf>;
+
+fn pipe(file: &Metadata) -> Option<Pipe> {
+    if !file.file_type().is_fifo() {
+        return None;
+    }
+    Some((file.dev(), file.ino()))
+}
+
+/// Returns a name for the pipe `file` that is unique among all machines, or `None` if `file` is not a pipe.
+pub fn pipe_name(file: &Metadata) -> Option<String> {
+    let (device, inode) = pipe(file)?;
+    Some(format!("{}:{device}:{inode}", boot_id()?))
+}
+
+/// Returns a path that opens the pipe `name`, if this process keeps that pipe open, directly or indirectly. The pipe's
+/// reader then cannot reach the end of its input before this process exits.
+pub fn fed_pipe(name: &str) -> Option<PathBuf> {
+    let numbers = name.strip_prefix(&boot_id()?)?.strip_prefix(':')?;
+    let (device, inode) = numbers.split_once(':')?;
+    let pipe = (device.parse().ok()?, inode.parse().ok()?);
+    fed_pipes().remove(&pipe)
+}
+
+/// Returns the pipes that this process or its ancestors write to, and the pipes further down the same pipelines: if
+/// another process reads one of the pipes as its stdin, the pipes that this other process writes to are included too.
+pub(super) fn fed_pipes() -> OpenPipes {
+    let own_process = Path::new("/proc").join(process::id().to_string());
+    let ancestors = iter::successors(parent(&own_process), |process| parent(process));
+
+    let mut pipes: OpenPipes = outputs(&own_process).collect();
+    let mut visited_ancestors = BTreeSet::new();
+    for ancestor in ancestors {
+        // Process IDs can be reused during the walk, so guard against a cycle.
+        let is_new = visited_ancestors.insert(ancestor.clone());
+        if !is_new {
+            break;
+        }
+
+        // An ancestor process that is waiting for its child keeps all its pipes open until then, so include them all.
+        // Any other ancestor may close its pipes at any time, so include only its stdout.
+        if awaits_child(&ancestor) {
+            pipes.extend(outputs(&ancestor));
+        } else {
+            pipes.extend(with_pipe(ancestor.join("fd/1")));
+        }
+    }
+
+    add_downstream_pipes(&mut pipes, pipe_readers(&visited_ancestors));
+    pipes
+}
+
+/// Follows the pipelines downstream: each of the `readers` whose stdin is one of the `pipes` passes the data on, so its
+/// outputs are added to `pipes`.
+fn add_downstream_pipes(pipes: &mut OpenPipes, mut readers: Vec<(Pipe, PathBuf)>) {
+    while let Some(index) = readers
+        .iter()
+        .position(|(stdin, _)| pipes.contains_key(stdin))
+    {
+        let (_stdin, process) = readers.swap_remove(index);
+        pipes.extend(outputs(&process));
+    }
+}
+
+/// Returns the stdin and the `/proc` directory of each process whose stdin is a pipe, except the `excluded` processes.
+fn pipe_readers(excluded: &BTreeSet<PathBuf>) -> Vec<(Pipe, PathBuf)> {
+    let readable_entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    readable_entries
+        .map(|entry| entry.path())
+        .filter(|process| !excluded.contains(process))
+        .filter_map(|process| Some((pipe_at(&process.join("fd/0"))?, process)))
+        .collect()
+}
+
+fn parent(process: &Path) -> Option<PathBuf> {
+    let status = fs::read(process.join("status")).ok()?;
+    let status = String::from_utf8_lossy(&status);
+    let id = status.lines().find_map(|line| line.strip_prefix("PPid:"))?;
+    Some(Path::new("/proc").join(id.trim()))
+}
+
+/// Whether `process` will keep all its pipes open until its child exits. This holds for a single-threaded process that
+/// is blocked in a wait for a child. It is also assumed of every shell, because a shell that redirects its stdout keeps
+/// the original open under another descriptor.
+fn awaits_child(process: &Path) -> bool {
+    let program = fs::read_link(process.join("exe")).unwrap_or_default();
+    let has_one_thread = fs::read_dir(process.join("task")).is_ok_and(|all| all.count() == 1);
+    let is_blocked = fs::read(process.join("wchan")).is_ok_and(|call| call == b"do_wait");
+    program.to_string_lossy().ends_with("sh") || (has_one_thread && is_blocked)
+}
+
+fn pipe_at(descriptor: &Path) -> Option<Pipe> {
+    #[cfg(target_os = "linux")]
+    if is_other_file(descriptor) {
+        return None;
+    }
+
+    pipe(&fs::metadata(descriptor).ok()?)
+}
+
+/// Whether the kernel's cache shows that `descriptor` is no pipe. Asking its file server would hang if that is down.
+#[cfg(target_os = "linux")]
+fn is_other_file(descriptor: &Path) -> bool {
+    use rustix::fs::{AtFlags, CWD, FileType, StatxFlags, statx};
+
+    let cached = statx(CWD, descriptor, AtFlags::STATX_DONT_SYNC, StatxFlags::TYPE);
+    cached.is_ok_and(|file| FileType::from_raw_mode(file.stx_mode.into()) != FileType::Fifo)
+}
+
+fn with_pipe(descriptor: PathBuf) -> Option<(Pipe, PathBuf)> {
+    Some((pipe_at(&descriptor)?, descriptor))
+}
+
+/// Returns the pipes that `process` has open for writing, as shown by the mode of each descriptor's link.
+fn outputs(process: &Path) -> impl Iterator<Item = (Pipe, PathBuf)> + use<> {
+    let links = fs::read_dir(process.join("fd"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    links
+        .filter(|link| link.metadata().is_ok_and(|link| link.mode() & 0o200 != 0))
+        .filter_map(|link| with_pipe(link.path()))
+}

@@ -1,0 +1,19 @@
+//! What senders and workers must agree on: tasks, the queues that hold them, and confirmed publishing.
+//!
+//! It knows neither how a list is parsed nor how a task is run. Start reading at [`task`], and go upwards. Each module
+//! imports only those below it.
+//!
+//! - [`barrier`]: lets `worker wait` separate the stages of a pipeline.
+//! - [`history`]: writes the record of a job, which `--history` turns on.
+//! - [`control`]: the stored cancellations and pauses.
+//! - [`publisher`]: gets messages confirmed, for senders, workers and subcommands. `publisher::core` makes the
+//!   decisions, without I/O; `publisher::driver` carries them out.
+//! - [`queues`]: names and declares the work queue. `queues::auxiliary` lists all other objects in the broker.
+//! - [`task`]: a task's body, properties and headers.
+
+pub mod barrier;
+pub mod control;
+pub mod history;
+pub mod publisher;
+pub mod queues;
+pub mod task;

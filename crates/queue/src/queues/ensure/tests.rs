@@ -1,0 +1,103 @@
+//! The sequence of declare requests for given broker replies.
+
+use super::*;
+use crate::queues::Declare;
+use wq_base::refusal::explain;
+use wq_base::{Fault, Reply};
+
+fn refused(code: u16, text: &str) -> Result<(), Fault> {
+    let text = text.to_owned();
+    Err(explain(Reply { code, text }))
+}
+
+fn missing(queue: &str) -> Result<(), Fault> {
+    refused(404, &format!("NOT_FOUND - no queue '{queue}' in vhost '/'"))
+}
+
+fn differs(argument: &str, current: &str) -> Result<(), Fault> {
+    let text = format!(
+        "PRECONDITION_FAILED - inequivalent arg '{argument}' for queue 'q' in vhost '/': \
+         received none but current is the value '{current}' of type 'longstr'"
+    );
+    refused(406, &text)
+}
+
+/// Runs the procedure against scripted replies. Returns the requests it made, and its result.
+fn request(
+    to: &Destination,
+    replies: Vec<Result<(), Fault>>,
+) -> (String, Result<KnownQueue, Stop>) {
+    let work = WorkQueue {
+        name: "q".parse().unwrap(),
+        queue_type: None,
+        max_priority: None,
+        declare: Declare::Yes,
+    };
+    let mut replies = replies.into_iter();
+    let mut requested = Vec::new();
+    let ensured = to.ensure(
+        &work,
+        QueueType::Classic,
+        Thoroughness::Thorough,
+        &mut |request| {
+            requested.push(match request.what {
+                DeclareMode::Passive => "look",
+                DeclareMode::Declare(_) => "declare",
+                DeclareMode::Create(_) => "make",
+            });
+            replies.next().unwrap().map_err(Stop::Refused)
+        },
+    );
+    assert!(replies.next().is_none());
+    (requested.join(" "), ensured)
+}
+
+#[test]
+fn a_work_queue_is_used_with_the_type_that_it_has() {
+    let (requested, known) = request(&Destination::Work, vec![Ok(()), Ok(()), Ok(())]);
+    assert_eq!(requested, "look declare declare");
+    assert_eq!(known.unwrap().queue_type, Some(QueueType::Classic));
+
+    let replies = vec![missing("q"), Ok(()), differs("x-queue-type", "quorum")];
+    let (requested, known) = request(&Destination::Work, replies);
+    assert_eq!(requested, "look make declare");
+    let known = known.unwrap();
+    assert!(known.may_be_unsynced);
+
+    let replies = [
+        Ok(()),
+        differs("x-queue-type", "quorum"),
+        differs("x-delivery-limit", "5"),
+        Ok(()),
+    ];
+    let (requested, known) = request(&Destination::Work, replies.into());
+    assert_eq!(requested, "look declare declare look");
+    let known = known.unwrap();
+    assert_eq!(known.queue_type, Some(QueueType::Quorum));
+    assert!(known.has_unknown_arguments && !known.may_be_unsynced);
+
+    let (_, known) = request(
+        &Destination::Work,
+        vec![Ok(()), differs("durable", "false")],
+    );
+    assert!(known.is_err());
+}
+
+#[test]
+fn dead_letters_go_to_any_existing_durable_queue() {
+    let dead = Destination::Dead("q.dead".parse().unwrap());
+    let replies = [
+        Ok(()),
+        differs("x-queue-type", "quorum"),
+        differs("x-max-length", "5"),
+        Ok(()),
+    ];
+    let (requested, known) = request(&dead, replies.into());
+    assert_eq!(requested, "look declare declare look");
+    assert!(known.is_ok());
+    let (requested, known) = request(&dead, vec![missing("q.dead"), Ok(())]);
+    assert_eq!(requested, "look make");
+    assert!(!known.unwrap().may_be_unsynced);
+    let (_, known) = request(&dead, vec![Ok(()), differs("durable", "false")]);
+    assert!(known.is_err());
+}

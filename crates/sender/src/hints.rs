@@ -1,0 +1,80 @@
+//! Warnings for command lines that probably do not mean what they say.
+
+use std::ffi::OsString;
+use std::io;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+use wq_base::escape;
+
+/// Returns a warning if the `words` of `--each` contain a separator of GNU parallel, such as `:::`.
+pub fn for_each(words: &[OsString]) -> Option<String> {
+    words.iter().find_map(|word| {
+        let word = word.to_str()?;
+        let advice = match word {
+            ":::" | ":::+" => {
+                "write `--each a b c`, or for combinations `--each {a,b},{1,2}` \
+                with `worker --colsep ,`"
+            }
+            "::::" | "::::+" => "use `--file FILE` to send the lines of a file",
+            _ => return None,
+        };
+        Some(format!(
+            "`{word}` is not a separator here and is sent as a task; {advice}"
+        ))
+    })
+}
+
+/// Returns a warning if the `directory` of `--output-dir` seems to contain a placeholder.
+pub fn for_output_dir(directory: &Path) -> Option<&'static str> {
+    let name = directory.to_string_lossy();
+    let (_, after_brace) = name.split_once('{')?;
+    if !after_brace.contains('}') {
+        return None;
+    }
+
+    Some(
+        "--output-dir takes no placeholders, so all results go to a directory with exactly that \
+         name; the files are named by task number, \
+         and --joblog shows which task has which number",
+    )
+}
+
+/// Returns a warning if the `words` of a single task suggest that the user meant something else, such as a list.
+pub(crate) fn for_message(words: &[OsString]) -> Option<String> {
+    const STDIN_HINT: &str =
+        "--file - reads stdin (one task per line), and so does --body-file - (one task)";
+    let is_file = |word: &OsString| Path::new(word).is_file();
+    let has_typographic_dash = |word: &&OsString| {
+        word.to_string_lossy()
+            .starts_with(['\u{2013}', '\u{2014}', '\u{2212}'])
+    };
+
+    match words {
+        [] if stdin_may_have_data() => Some(format!("sending `Hello World!`; {STDIN_HINT}")),
+        [dash] if dash == "-" => Some(format!("sending `-` as it is; {STDIN_HINT}")),
+        [first, _, ..] if first == ":::" => {
+            Some("sending `:::` and what follows as one task; --each sends each word".to_owned())
+        }
+        [_, _, ..] if words.iter().all(is_file) => Some(format!(
+            "sending the names of {} files as one task; --each sends one task per file",
+            words.len()
+        )),
+        _ => words.iter().find(has_typographic_dash).map(|word| {
+            let word = escape(word.as_bytes());
+            format!(
+                "`{word}` begins with a typographic dash, not a hyphen, so it is sent \
+                     as part of the task, not read as an option"
+            )
+        }),
+    }
+}
+
+/// Whether stdin is a pipe or a non-empty file, and so may hold input.
+fn stdin_may_have_data() -> bool {
+    use rustix::fs::{FileType, fstat};
+    fstat(io::stdin()).is_ok_and(|stat| match FileType::from_raw_mode(stat.st_mode) {
+        FileType::Fifo => true,
+        FileType::RegularFile => stat.st_size > 0,
+        _ => false,
+    })
+}

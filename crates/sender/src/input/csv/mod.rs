@@ -1,0 +1,270 @@
+//! Reads `--csv`, where each row becomes a JSON object keyed by the header.
+//!
+//! The input passes through `decode`, `rows` and `header`. Before that, `layout` parses a `sample` from
+//! the start of the input with each possible separator, and chooses the best `candidate`.
+
+mod candidate;
+mod decode;
+mod header;
+mod layout;
+mod rows;
+mod sample;
+#[cfg(test)]
+mod tests;
+
+pub use layout::CsvOptions;
+pub use rows::Quotes;
+
+use super::record::{Chunk, EmptyRecords, ListRecord, READ_SIZE};
+use header::Header;
+use rows::{QUOTES_ADVICE, Row, Rows};
+use sample::Cell;
+use std::fs::File;
+use std::io::{self, Cursor, Read, Seek as _, SeekFrom};
+
+const REPEATS_HEADER: &str = "repeats the header, but is sent as a task";
+const MERGES_ROWS: &str =
+    "starts a quoted value that seems to contain further rows, which are sent as one task";
+
+/// Checks every row of a regular file, then rewinds it. Returns its size as UTF-8.
+pub(super) fn validate(mut file: &File, options: &CsvOptions) -> io::Result<u64> {
+    let start = file.stream_position()?;
+    let mut reader = CsvReader::open(file.try_clone()?, options)?;
+    while reader.read_row()? {}
+    file.seek(SeekFrom::Start(start))?;
+    Ok(reader.rows.position())
+}
+
+/// An iterator that yields the rows of a CSV file as JSON task bodies, in chunks. If a row is
+/// malformed, the rows before it are yielded before the error.
+pub(super) struct CsvReader {
+    rows: Rows<Box<dyn Read + Send>>,
+    header: Header,
+    separator: u8,
+    empty: EmptyRecords,
+    /// The current row, whose buffers are reused.
+    row: Row,
+    /// The number of rows that have become tasks so far.
+    count: u64,
+    /// How many empty fields the first data row has beyond the header's last column. `None` until that row is read.
+    first_surplus: Option<usize>,
+    /// Whether the first row looks like a header, although `--csv-columns` implies that the file has none.
+    starts_with_words: bool,
+    /// For each column, whether it holds numbers, or empty if unknown. This helps to recognise a row of units.
+    number_columns: Vec<bool>,
+    warnings: Vec<String>,
+    /// The kinds of suspicious rows that have been warned about.
+    reported_doubts: Vec<&'static str>,
+    error: Option<io::Error>,
+    is_finished: bool,
+}
+
+impl CsvReader {
+    /// Detects the separator and header line of the CSV `input`, and reads the header.
+    pub(super) fn open(
+        input: impl Read + Send + 'static,
+        options: &CsvOptions,
+    ) -> io::Result<Self> {
+        let mut input = decode::to_utf8(input)?;
+        let mut consumed = Vec::new();
+        let layout = layout::detect(&mut input, options, &mut consumed)?;
+
+        // Start again from the beginning, by putting back the bytes that the detection has consumed.
+        let input: Box<dyn Read + Send> = Box::new(Cursor::new(consumed).chain(input));
+        let mut rows = Rows::new(input, layout.separator, options.quotes, layout.first_line);
+        let header = Header::read(&mut rows, options)?;
+
+        let mut warnings = Vec::new();
+        if let (Some(description), Some(doubt)) = (header.describe(), layout.header_doubt) {
+            warnings.push(format!("{description}, {doubt}"));
+        }
+        warnings.extend(layout.warnings);
+        warnings.extend(header.replacement_warning(options));
+
+        Ok(Self {
+            rows,
+            header,
+            separator: layout.separator,
+            empty: EmptyRecords::Skip,
+            row: Row::default(),
+            count: 0,
+            first_surplus: None,
+            starts_with_words: layout.starts_with_words,
+            number_columns: layout.number_columns,
+            warnings,
+            reported_doubts: Vec::new(),
+            error: None,
+            is_finished: false,
+        })
+    }
+
+    /// Chooses what happens to the empty rows below the header.
+    pub(super) fn with_empty_rows(self, empty: EmptyRecords) -> Self {
+        Self { empty, ..self }
+    }
+
+    /// Reads and checks one row. Returns `false` at the end of the input.
+    fn read_row(&mut self) -> io::Result<bool> {
+        let has_row = self.rows.read(&mut self.row)?;
+        if has_row && (!self.row.is_blank() || self.row.starts_file) {
+            self.header.check(&self.row)?;
+        }
+        Ok(has_row)
+    }
+
+    /// Reads rows and adds them to `chunk` as JSON bodies, until the chunk is full or reading would block.
+    fn fill_chunk(&mut self, chunk: &mut Chunk) -> io::Result<()> {
+        let mut size = 0;
+        while self.read_row()? {
+            if self.row.is_blank() && self.empty == EmptyRecords::Skip {
+                chunk.empty += 1;
+            } else {
+                self.count += 1;
+                if !self.row.is_blank() {
+                    self.warn_if_suspicious();
+                }
+                let body = self.header.encode(&self.row)?;
+                size += body.len();
+                chunk
+                    .records
+                    .push_back(ListRecord::new(self.count, body, b"\n"));
+            }
+
+            if size >= READ_SIZE || !self.rows.has_buffered_row() {
+                return Ok(());
+            }
+        }
+
+        // The input has ended. If it had only a header, that line may have been meant as data.
+        self.is_finished = true;
+        if self.count == 0 {
+            if let Some(header) = self.header.describe() {
+                self.warnings.push(format!(
+                    "{header}, but no row follows; if the file has no header, use --csv-columns NAMES"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a stray quote may have merged several CSV rows into the current row, judging by a value that spans lines
+    /// and contains the separator. Always false for a comma or semicolon, which are normal in multi-line text.
+    fn may_have_merged_rows(&self) -> bool {
+        let is_merged =
+            |value: &str| value.contains('\n') && value.contains(char::from(self.separator));
+        !b",;".contains(&self.separator) && self.row.values().any(is_merged)
+    }
+
+    /// Whether the current row starts with a label such as `Total:`.
+    fn is_labelled_as_total(&self) -> bool {
+        const LABELS: [&str; 4] = ["total", "totals", "subtotal", "grand total"];
+
+        let first = self.row.values().next().unwrap_or_default();
+        let first = first.trim_end_matches(':');
+        LABELS.iter().any(|label| first.eq_ignore_ascii_case(label))
+    }
+
+    /// Whether the current row looks like a row of units: each value is a symbol, is in brackets,
+    /// or is a word above a column of numbers.
+    fn has_only_units(&self) -> bool {
+        self.row.fields.iter().enumerate().all(|(column, value)| {
+            let is_bracketed = value.starts_with(['(', '[']) && value.ends_with([')', ']']);
+            let is_word = matches!(Cell::of(value), Cell::Text | Cell::Path);
+            !value.contains(char::is_alphanumeric)
+                || is_bracketed
+                || is_word && self.number_columns.get(column) == Some(&true)
+        })
+    }
+
+    /// Warns if the first data row has more fields than there are column names, or looks like a header itself.
+    fn warn_about_first_row(&mut self) {
+        let line = self.row.line;
+        if self.header.surplus(&self.row) > 0 && !self.row.is_spaced {
+            self.warnings.push(format!(
+                "line {line} has more fields than there are names, so a missing name may shift the \
+                 values{}",
+                self.header.surplus_advice()
+            ));
+        }
+
+        if self.starts_with_words || self.header.is_found_in(&self.row) {
+            self.reported_doubts.push(REPEATS_HEADER);
+            self.warnings.push(format!(
+                "line {line} looks like a header, but is sent as a task; to replace it with the \
+                 names of --csv-columns, add --csv-header {line}"
+            ));
+        }
+    }
+
+    /// Warns if the current row is well-formed but may not be data, such as a row of totals. Each
+    /// kind of warning is given only once.
+    fn warn_if_suspicious(&mut self) {
+        // A row's surplus is its number of empty fields beyond the header's last column. Later rows are compared with
+        // the first row.
+        let surplus = self.header.surplus(&self.row);
+        let is_first_row = self.first_surplus.is_none();
+        if is_first_row {
+            self.first_surplus = Some(surplus);
+            self.warn_about_first_row();
+        }
+
+        let Some(doubt) = self.row_doubt(surplus) else {
+            return;
+        };
+        if self.reported_doubts.contains(&doubt) {
+            return;
+        }
+        self.reported_doubts.push(doubt);
+
+        let line = self.row.line;
+        self.warnings.push(match doubt {
+            MERGES_ROWS => format!("line {line} {doubt}; {QUOTES_ADVICE}"),
+            _ => format!("line {line} {doubt}"),
+        });
+    }
+
+    /// Returns what is suspicious about the current row, which has `surplus` empty fields beyond the header's last
+    /// column. The text continues a warning that begins with `line N`.
+    fn row_doubt(&self, surplus: usize) -> Option<&'static str> {
+        let doubt = if self.may_have_merged_rows() {
+            MERGES_ROWS
+        } else if self.first_surplus != Some(surplus) {
+            "and the first row differ in their number of fields; does a value contain the separator?"
+        } else if surplus > 0 && self.row.is_spaced {
+            "has more fields than the header; quote a value that contains the separator, or add \
+             a name that is missing"
+        } else if self.header.is_longer_than(&self.row) {
+            "has fewer fields than the header; missing values are sent as empty"
+        } else if self.header.is_echoed_by(&self.row) {
+            REPEATS_HEADER
+        } else if self.is_labelled_as_total() {
+            "looks like a row of totals, but is sent as a task"
+        } else if self.count == 1 && self.has_only_units() {
+            "looks like a row of units, but is sent as a task"
+        } else {
+            return None;
+        };
+        Some(doubt)
+    }
+}
+
+impl Iterator for CsvReader {
+    type Item = io::Result<Chunk>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.is_finished {
+            return self.error.take().map(Err);
+        }
+
+        let start = self.rows.position();
+        let mut chunk = Chunk::default();
+        if let Err(error) = self.fill_chunk(&mut chunk) {
+            self.error = Some(error);
+            self.is_finished = true;
+        }
+
+        chunk.bytes = self.rows.position() - start;
+        chunk.warnings = std::mem::take(&mut self.warnings);
+        Some(Ok(chunk))
+    }
+}

@@ -1,0 +1,191 @@
+//! Splits a list into lines, or into NUL-terminated records.
+
+mod doubts;
+
+use super::record::{Chunk, EmptyRecords, ListRecord, READ_SIZE, too_large};
+use crate::bounded_line;
+use crate::bounded_line::{LineEnd, MAX_LINE, without_boms};
+use doubts::Doubts;
+use memchr::memchr;
+use std::io::{self, BufRead as _, BufReader, Read};
+use wq_base::strip_bom;
+
+/// The maximum length in bytes of an oversized line that is skipped. If a line is longer still, the
+/// input is taken to be endless and reading fails.
+const MAX_SKIPPED: u64 = 4 << 30;
+
+/// The maximum number of consecutive NUL bytes. An input with more, such as `/dev/zero`, is not a list.
+const MAX_CONSECUTIVE_NULS: u32 = 1_000_000;
+
+const BOM_IGNORED: &str =
+    "a line of the list begins with a byte order mark (U+FEFF), which is ignored";
+
+/// Splits the input of `--file` or `--each` into records (task bodies), at newlines or NUL bytes.
+#[derive(Debug)]
+pub(super) struct LineReader<R> {
+    input: BufReader<R>,
+    /// The byte that ends a record: newline or NUL. A carriage return before a newline is dropped.
+    separator: u8,
+    empty: EmptyRecords,
+    /// The maximum length of a record in bytes.
+    max: usize,
+    /// The number of records so far, without those that were skipped as empty.
+    count: u64,
+    consecutive_nuls: u32,
+    /// Whether the input is positioned inside an oversized record.
+    is_skipping: bool,
+    at_start: bool,
+    has_removed_bom: bool,
+    doubts: Doubts,
+}
+
+impl<R: Read> LineReader<R> {
+    pub(super) fn new(input: R, separator: u8, empty: EmptyRecords) -> Self {
+        Self {
+            input: BufReader::with_capacity(READ_SIZE, input),
+            separator,
+            empty,
+            max: MAX_LINE,
+            count: 0,
+            consecutive_nuls: 0,
+            is_skipping: false,
+            at_start: true,
+            has_removed_bom: false,
+            doubts: Doubts::default(),
+        }
+    }
+
+    /// Reads the next record, and any further records that are already buffered. Returns `None` at the end.
+    pub(super) fn next_chunk(&mut self) -> io::Result<Option<Chunk>> {
+        let mut chunk = Chunk::default();
+
+        // Skip the rest of the oversized record at which the previous call has stopped.
+        if self.is_skipping {
+            self.is_skipping = false;
+            chunk.bytes += self.skip_record()?;
+        }
+
+        loop {
+            let mut body = Vec::new();
+            let end = bounded_line::read(&mut self.input, self.separator, self.max, &mut body)?;
+            chunk.bytes += body.len() as u64;
+
+            match end {
+                LineEnd::Separator => {
+                    body.pop();
+                    let (body, terminator) = self.strip_and_warn(&mut chunk, body)?;
+                    self.push(&mut chunk, body, terminator)?;
+                }
+                LineEnd::EndOfInput => {
+                    let (body, terminator) = self.strip_and_warn(&mut chunk, body)?;
+                    // The text after the last separator is a record only if it is not empty.
+                    if !body.is_empty() {
+                        self.push(&mut chunk, body, terminator)?;
+                    }
+                    let is_empty = chunk == Chunk::default();
+                    return Ok(if is_empty { None } else { Some(chunk) });
+                }
+                LineEnd::TooLong => {
+                    self.count += 1;
+                    chunk.too_large += 1;
+                    let subject = format!("task {} of the list", self.count);
+                    chunk.warnings.push(too_large(&subject).to_string());
+                    // Return the warning now, and skip the rest of the record in the next call, as that may take long.
+                    self.is_skipping = true;
+                    return Ok(Some(chunk));
+                }
+            }
+
+            let has_buffered_record = memchr(self.separator, self.input.buffer()).is_some();
+            if !has_buffered_record {
+                return Ok(Some(chunk));
+            }
+        }
+    }
+
+    /// Skips the rest of an oversized record and returns the number of bytes skipped.
+    fn skip_record(&mut self) -> io::Result<u64> {
+        let mut rest = self.input.by_ref().take(MAX_SKIPPED - self.max as u64);
+        let skipped = rest.skip_until(self.separator)?;
+
+        if rest.limit() == 0 {
+            let text = format!(
+                "task {} does not end within {} GiB",
+                self.count,
+                MAX_SKIPPED >> 30
+            );
+            return Err(io::Error::other(text));
+        }
+        Ok(skipped as u64)
+    }
+
+    /// Removes a line's byte order mark and carriage return, and adds any warnings about the line to `chunk`. Returns
+    /// the body and its terminator.
+    fn strip_and_warn(
+        &mut self,
+        chunk: &mut Chunk,
+        mut body: Vec<u8>,
+    ) -> io::Result<(Vec<u8>, &'static [u8])> {
+        // NUL-terminated records are taken as they are.
+        if self.separator != b'\n' {
+            return Ok((body, b"\0"));
+        }
+
+        self.fail_if_utf16(&body)?;
+
+        let text = without_boms(&body);
+        let has_bom = text.len() < body.len();
+        if has_bom {
+            body = text.to_vec();
+            if !self.has_removed_bom {
+                self.has_removed_bom = true;
+                chunk.corrections.push(BOM_IGNORED);
+            }
+        }
+
+        let mut terminator: &'static [u8] = b"\n";
+        if body.last() == Some(&b'\r') {
+            body.pop();
+            terminator = b"\r\n";
+        }
+
+        let task_number = self.count + 1;
+        if let Some(warning) = self.doubts.new_warning(task_number, &body) {
+            chunk.warnings.push(warning);
+        }
+        Ok((body, terminator))
+    }
+
+    /// Fails if `line` is the input's first line and starts with a UTF-16 byte order mark.
+    fn fail_if_utf16(&mut self, line: &[u8]) -> io::Result<()> {
+        if self.at_start {
+            self.at_start = false;
+            strip_bom(line).map_err(io::Error::other)?;
+        }
+        Ok(())
+    }
+
+    fn push(&mut self, chunk: &mut Chunk, body: Vec<u8>, end: &'static [u8]) -> io::Result<()> {
+        if !body.is_empty() {
+            self.consecutive_nuls = 0;
+        } else if self.separator == b'\0' {
+            self.consecutive_nuls += 1;
+            if self.consecutive_nuls > MAX_CONSECUTIVE_NULS {
+                let text = format!("it has more than {MAX_CONSECUTIVE_NULS} NUL bytes in a row");
+                return Err(io::Error::other(text));
+            }
+        }
+
+        if body.is_empty() && self.empty == EmptyRecords::Skip {
+            chunk.empty += 1;
+        } else {
+            self.count += 1;
+            let number = self.count;
+            chunk.records.push_back(ListRecord::new(number, body, end));
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

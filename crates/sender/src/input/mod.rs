@@ -1,0 +1,26 @@
+//! The sources of tasks. A thread reads the `list` in chunks of records, using `lines` or `csv`.
+//! `groups` may join records, and `pending` turns each record into a task when it is due. `pipe` notes how far a pipe is read.
+//! For `worker run`, `combined` loads several lists, and `combinations` generates their records.
+
+mod combinations;
+mod combined;
+mod csv;
+mod file;
+mod filter;
+mod groups;
+mod lines;
+mod list;
+mod pending;
+mod record;
+
+pub use combinations::Link;
+pub use combined::{CombinedList, ValueSource};
+pub use csv::{CsvOptions, Quotes};
+pub(crate) use file::read_body;
+pub use filter::{Filter, Filtered, Lookahead};
+pub(crate) use groups::GroupGuard;
+pub use list::ListSource;
+pub(crate) use list::{Selection, TaskList};
+pub(crate) use pending::{Pending, PendingTask};
+pub(crate) use record::Chunk;
+pub use record::{EmptyRecords, ListRecord};

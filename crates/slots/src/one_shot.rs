@@ -1,0 +1,441 @@
+//! Runs one process per task.
+
+use crate::command::Paths;
+use crate::forwarding::Capture;
+use crate::outbox::SlotMessage;
+use crate::process::child::{Child, PIPE_CAPACITY, SPAWN_TIME, Stdin};
+use crate::process::deadline::Deadline;
+use crate::process::session;
+use crate::run_output::RunOutput;
+use crate::slot::{Slot, SlotRequest};
+use crate::{CannotRun, DeliveredTask, ExitStatus, Outcome, output_file, transfer};
+use crossbeam_channel::Receiver;
+use memchr::memmem;
+use rustix::event::PollFlags;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use wq_base::{Fault, Kind};
+use wq_queue::task::Task;
+use wq_template::Unfilled;
+
+/// How long after the start of a command its output is first read. The delay lets a short command finish without being
+/// slowed down: an early read would take about 40 µs of CPU time from it (a whole `cat` needs 1 ms), and a shorter
+/// timer would cost another 20 µs.
+const READ_DELAY: Duration = Duration::from_millis(10);
+
+/// How long after the start of a command its output is first read, if the previous command wrote at least
+/// [`LARGE_OUTPUT`] bytes. It is shorter than the usual delay, because this command too may write enough to fill its
+/// pipe and block.
+const SHORT_READ_DELAY: Duration = Duration::from_millis(2);
+
+/// If a command writes at least this many bytes, the next command is expected to write enough to fill its pipe.
+const LARGE_OUTPUT: usize = PIPE_CAPACITY / 4;
+
+/// The interval between attempts to buffer output while the disk is full.
+const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long `worker run` waits, after a command has exited, for output from the command's background processes. If this
+/// timeout expires once, the worker warns, and waits only briefly after later commands.
+const LATE_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
+
+const LATE_OUTPUT: &str = "a command has left a process running in the background, whose later output is dropped; end \
+    the command with `wait`, or redirect that process's output";
+
+const NEEDLESS_WAIT: &str = "a command has left a process running in the background, which delays the worker by up to \
+    a second; to avoid the wait, redirect that process's stdout and stderr";
+
+const QUOTED_CSV: &str = "a task looks like CSV with quotes, which --colsep does not interpret; send the \
+    file with `new_task --csv FILE` and name its columns with `worker --fields`";
+
+const INPUT_AS_OPTION: &str = "an input begins with a dash, so the command may take it for an option; \
+    if it is a file name, write `./{}`, or `-- {}` if the command accepts that";
+
+const BRACES_IN_SCRIPT: &str = "the script did not read its task, and the braces in it are left as they \
+    are; to use them as placeholders, \
+    write `--fields -- sh -c '… \"$1\"' sh {name}`, or likewise with --colsep; if \
+    the braces are meant literally, `-I {}` silences this message";
+
+/// The main loop of a slot's thread. Starts a process for each task that arrives in `requests`, or that the slot takes
+/// from the shared queue of prefetched tasks.
+pub(super) fn serve(slot: &Slot, requests: &Receiver<SlotRequest>) {
+    let mut buffer = vec![0; PIPE_CAPACITY];
+    let mut read_delay = READ_DELAY;
+
+    for request in requests {
+        let mut next = match request {
+            SlotRequest::Run(job) => Some(job),
+            SlotRequest::CheckOutput(task) => {
+                check_output_and_report(slot, task);
+                None
+            }
+            SlotRequest::Prepare | SlotRequest::Retire => None,
+        };
+
+        while let Some(job) = next {
+            warn_about_input(slot, &job);
+            let Some(run) = attempt(slot, &job, &mut buffer, read_delay) else {
+                break;
+            };
+
+            read_delay = match &run {
+                Ok(run) if run.output.size() >= LARGE_OUTPUT => SHORT_READ_DELAY,
+                _ => READ_DELAY,
+            };
+            next = slot.report_and_take_next(run);
+        }
+    }
+}
+
+/// Tells the event loop whether `task` would start a process, or be skipped because its `--output` file is up to date.
+/// The event loop needs to know because a skipped task does not count toward `--rate`.
+fn check_output_and_report(slot: &Slot, task: Arc<Task>) {
+    let needs_process = output_file::must_run(slot, &task);
+    slot.outbox().send(SlotMessage::OutputChecked {
+        task,
+        needs_process,
+    });
+}
+
+/// Warns if the command may misread the input of `job`.
+fn warn_about_input(slot: &Slot, job: &DeliveredTask) {
+    let command = slot.command();
+
+    if command.splits_quoted_csv(job.task.item()) {
+        slot.warn_once(QUOTED_CSV);
+    }
+    if let Some(warning) = command.terminator_warning(job.task.item()) {
+        slot.warn_always_once(warning);
+    }
+    if let Some(warning) = command.surprise(job) {
+        slot.warn_always_once(warning);
+    }
+    if command.takes_input_as_option(job) {
+        slot.warn_once(INPUT_AS_OPTION);
+    }
+}
+
+/// Runs the command for `job`, unless the rules of `--output` skip or refuse the task. Returns `None` if the attempt goes
+/// on outside the slot.
+fn attempt(
+    slot: &Slot,
+    job: &DeliveredTask,
+    buffer: &mut [u8],
+    read_delay: Duration,
+) -> Option<Result<RunOutput, CannotRun>> {
+    if let Some(client) = slot.command().transfer() {
+        return transfer::attempt(slot, client, job, |paths| {
+            run(slot, job, paths, buffer, read_delay)
+        });
+    }
+
+    if let Some(settings) = slot.command().output() {
+        return Some(output_file::make(slot, settings, job, |staged| {
+            let paths = Paths {
+                staged: Some(staged),
+                directory: None,
+            };
+            run(slot, job, paths, buffer, read_delay)
+        }));
+    }
+
+    Some(match output_file::conflict(&job.task) {
+        Some(reason) => Ok(ExitStatus::Impossible(reason).into()),
+        None => run(slot, job, Paths::default(), buffer, read_delay),
+    })
+}
+
+/// Starts the command for the task `job`, writes the body to its stdin, collects its output and reaps it.
+fn run(
+    slot: &Slot,
+    job: &DeliveredTask,
+    paths: Paths<'_>,
+    buffer: &mut [u8],
+    read_delay: Duration,
+) -> Result<RunOutput, CannotRun> {
+    let command = slot.command();
+    let body = &job.task.body[..];
+    let mut capture = slot.capture(job);
+    if command.transfer().is_some() {
+        capture.collect_complaints();
+    }
+
+    // The worker retains the pipe's read end, so that it can count afterwards how much of the body was left unread.
+    let stdin = if command.reads_body() && !body.is_empty() {
+        Stdin::RetainedPipe
+    } else {
+        Stdin::File(command.dev_null())
+    };
+    let mut child = match slot.spawn(job, paths, stdin, capture.inherited_stdout()) {
+        Ok(child) => child,
+        Err(error) => return command.spawn_failure(job, &error).map(RunOutput::from),
+    };
+    let started = Instant::now();
+
+    let (written, deadline) =
+        exchange_until_exit(slot, &mut child, body, buffer, &mut capture, read_delay);
+    let unread = child.unread_input();
+
+    // A command that traps TERM may exit with 0 just before the same signal reaches the worker. A brief wait keeps such
+    // an exit from counting as a success.
+    slot.allow_stop_signal_to_arrive(&child, started.elapsed());
+    let status = child.reap(slot.control());
+    read_late_output(slot, child, buffer, &mut capture);
+    let mut run = capture.finish(deadline.timed_out().unwrap_or(status));
+
+    // Treat the exit codes of `--ok-exit` as success, unless the command's terminal has been closed. In that case the
+    // exit code may only mean that the command could not write its output.
+    if command.is_ok_exit(&run.outcome.status) && !run.outcome.has_lost_terminal {
+        run.outcome.status = ExitStatus::Exit(0);
+    }
+
+    let has_read_stdin = unread < written;
+    if has_read_stdin {
+        slot.record_stdin_read();
+    } else if written > 0 {
+        check_unread_task(slot, job, &mut run)?;
+    }
+    Ok(run)
+}
+
+/// Handles a command that has read nothing of the body on its stdin. Fails if a mistake in the command is the cause.
+fn check_unread_task(
+    slot: &Slot,
+    job: &DeliveredTask,
+    run: &mut RunOutput,
+) -> Result<(), CannotRun> {
+    if slot.command().has_body_in_arguments() {
+        return Ok(());
+    }
+
+    fail_on_unfilled_placeholder(slot, job.task.item(), &run.outcome)?;
+    // The user gets a note if the command has succeeded without seeing its task.
+    run.has_ignored_task = run.outcome.status == ExitStatus::Exit(0);
+    Ok(())
+}
+
+/// Decides when the output of a running command is read.
+struct ReadSchedule {
+    /// When to read next. `None` means as soon as there is output.
+    postponed_until: Option<Instant>,
+    has_warned_of_no_room: bool,
+}
+
+impl ReadSchedule {
+    fn new(slot: &Slot, read_delay: Duration) -> Self {
+        // With `--log-dir`, read without delay. A log file needs stdout and stderr in their original order, which only
+        // immediate reads of both pipes preserve.
+        let postponed_until = if slot.has_logs() {
+            None
+        } else {
+            Some(Instant::now() + read_delay)
+        };
+        Self {
+            postponed_until,
+            has_warned_of_no_room: false,
+        }
+    }
+
+    /// Reads the output of `child` if that is due. If it is due but not possible yet, postpones it.
+    fn read_if_due(
+        &mut self,
+        slot: &Slot,
+        child: &mut Child,
+        buffer: &mut [u8],
+        capture: &mut Capture<'_>,
+    ) {
+        let now = Instant::now();
+        if self.postponed_until.is_some_and(|at| now < at) {
+            return;
+        }
+
+        // The output must not overtake the line that announces the task's start.
+        if slot.awaits_start_line() {
+            self.postponed_until = Some(now + SHORT_READ_DELAY);
+            return;
+        }
+
+        if let Err(reason) = capture.make_room() {
+            if !self.has_warned_of_no_room {
+                self.has_warned_of_no_room = true;
+                slot.outbox()
+                    .warn(reason + "; the command is blocked until there is room");
+            }
+            self.postponed_until = Some(now + DISK_RETRY_INTERVAL);
+            return;
+        }
+
+        read_output(child, buffer, capture);
+        self.postponed_until = None;
+    }
+}
+
+/// Writes `body` to the `child` and reads its output, until the child has exited. Returns how many bytes were written,
+/// and the deadline that was enforced.
+fn exchange_until_exit(
+    slot: &Slot,
+    child: &mut Child,
+    body: &[u8],
+    buffer: &mut [u8],
+    capture: &mut Capture<'_>,
+    read_delay: Duration,
+) -> (u64, Deadline) {
+    let mut deadline = Deadline::for_task(slot.command().limits(), slot.control());
+    let mut reads = ReadSchedule::new(slot, read_delay);
+    let mut unwritten = body;
+
+    while !child.has_exited() {
+        unwritten = child.write(unwritten);
+        if unwritten.is_empty() {
+            child.close_stdin();
+        }
+
+        reads.read_if_due(slot, child, buffer, capture);
+        deadline.enforce(slot.control());
+
+        // Wait until the command exits or accepts input, or a timer is due. New output ends the wait too, unless
+        // reading is postponed.
+        let mut interest = PollFlags::OUT;
+        interest.set(PollFlags::IN, reads.postponed_until.is_none());
+        let next_timer = deadline
+            .due()
+            .into_iter()
+            .chain(reads.postponed_until)
+            .min();
+        child.poll(interest, next_timer);
+    }
+
+    // If the line that announces the task's start is still not printed, the output must wait for it in the buffer.
+    if slot.awaits_start_line() {
+        capture.buffer_all();
+    }
+    // Under `--transfer`, the outcome may come only after the lines of the slot's next command.
+    if slot.command().transfer().is_none() {
+        capture.end_live_output();
+    }
+
+    // The command has exited, so all its own output is in the pipes. Read that without waiting for the end of the
+    // pipes, which its background processes may keep open for long.
+    read_output(child, buffer, capture);
+    ((body.len() - unwritten.len()) as u64, deadline)
+}
+
+/// Fails if a command did not get its task because the user forgot `--fields` or `--colsep`, so that its placeholders
+/// were not filled. The error stops the worker, which would otherwise use up all other tasks in the same way.
+fn fail_on_unfilled_placeholder(
+    slot: &Slot,
+    body: &[u8],
+    outcome: &Outcome,
+) -> Result<(), CannotRun> {
+    if slot.command_has_read_stdin() || slot.control().is_interrupted() {
+        return Ok(());
+    }
+    let Some(Unfilled {
+        placeholder,
+        option,
+    }) = slot.command().unfilled_placeholder(body)
+    else {
+        return Ok(());
+    };
+
+    // If the command has failed, blame the unfilled placeholder only if stderr quotes it. A correct command may also
+    // fail before it reads stdin, as `ssh HOST jq '{name}'` does when the host is down.
+    let is_mistake = match outcome.status {
+        ExitStatus::Exit(0) => true,
+        ExitStatus::Exit(_) => memmem::find(&outcome.stderr, placeholder.as_bytes()).is_some(),
+        _ => false,
+    };
+    if !is_mistake {
+        return Ok(());
+    }
+
+    let Some(option) = option else {
+        // The apparent placeholder is inside a script, where the braces may be meant literally, so only warn. A correct
+        // script may succeed without reading stdin, as `test -e out || jq '{name}'` does.
+        slot.warn_always_once(BRACES_IN_SCRIPT);
+        return Ok(());
+    };
+
+    let text = format!(
+        "the command did not get its task: it did not read stdin, and `{placeholder}` is a \
+         placeholder only with {option}; add that option, or `-I {{}}` if the braces are meant \
+         literally"
+    );
+    Err(CannotRun::Ever(Fault::new(Kind::Config, text)))
+}
+
+/// Reads what the command's background processes write after the command has exited, such as the `tee` of
+/// `exec > >(tee log)`.
+fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
+    let has_warned = slot.has_warned(LATE_OUTPUT);
+    // Only `worker run` waits long, and only until the warning about late output has been printed.
+    let waits_long = capture.is_for_run() && !has_warned && !slot.control().is_interrupted();
+    let limit = if waits_long {
+        LATE_OUTPUT_TIMEOUT
+    } else {
+        SPAWN_TIME
+    };
+
+    let LateOutput { waited, has_output } = await_end_of_output(&mut child, buffer, capture, limit);
+
+    if !child.has_open_output() {
+        let has_waited_in_vain = !has_output && waited > LATE_OUTPUT_TIMEOUT / 2;
+        if has_waited_in_vain {
+            slot.warn_once(NEEDLESS_WAIT);
+        }
+    } else if waits_long {
+        slot.warn_always_once(LATE_OUTPUT);
+    } else if !has_warned && !slot.control().is_interrupted() {
+        warn_if_process_is_left(slot, &child);
+    }
+
+    child.close();
+}
+
+/// The result of waiting for the output of a command's background processes.
+struct LateOutput {
+    waited: Duration,
+    has_output: bool,
+}
+
+/// Reads the output of an exited command until its pipes end, `limit` has passed, or there is no room for more.
+fn await_end_of_output(
+    child: &mut Child,
+    buffer: &mut [u8],
+    capture: &mut Capture<'_>,
+    limit: Duration,
+) -> LateOutput {
+    let mut waited = Duration::ZERO;
+    let mut has_output = false;
+    while child.has_open_output() && waited < limit && capture.make_room().is_ok() {
+        let start = Instant::now();
+        if child.await_late_output(SPAWN_TIME) {
+            has_output = true;
+            read_output(child, buffer, capture);
+        }
+
+        // Count at most twice the poll timeout as time waited. An iteration takes longer only if the worker and the
+        // command's background processes were suspended, and a suspension must not use up the time limit.
+        waited += start.elapsed().min(2 * SPAWN_TIME);
+    }
+    LateOutput { waited, has_output }
+}
+
+/// Warns that later output is dropped, if `child` has really left a process behind. After a short wait, an open pipe
+/// does not prove that, because the machine may just be busy.
+fn warn_if_process_is_left(slot: &Slot, child: &Child) {
+    let has_leftovers = session::members(&[child.pid()].into()).next().is_some();
+    if has_leftovers {
+        slot.warn_once(LATE_OUTPUT);
+    }
+}
+
+fn read_output(child: &mut Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
+    child.read_stdout(buffer, |bytes| capture.stdout(bytes));
+    if capture.has_lost_reader() {
+        // The reader of the worker's stdout is gone. Closing the pipe gives the command SIGPIPE, as if it had written
+        // to the worker's stdout itself.
+        child.close_stdout();
+    }
+
+    child.read_stderr(buffer, |bytes| capture.stderr(bytes));
+}

@@ -1,0 +1,47 @@
+//! The streams to which the output of commands goes.
+
+use std::io::{self, IsTerminal as _, Write};
+use wq_base::output::{Report, SpillBuffer};
+
+/// One of the worker's own output streams.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OutputStream {
+    Stdout,
+    Stderr,
+}
+
+impl OutputStream {
+    /// Returns the stream to which the stdout of commands goes. With JSON events that is stderr, because the
+    /// worker's stdout is reserved for the events.
+    pub fn of(report: &Report) -> Self {
+        if report.is_json() {
+            Self::Stderr
+        } else {
+            Self::Stdout
+        }
+    }
+
+    /// Whether the stream is a terminal. A terminal that has been closed does not count.
+    pub fn is_terminal(self) -> bool {
+        match self {
+            Self::Stdout => io::stdout().is_terminal(),
+            Self::Stderr => io::stderr().is_terminal(),
+        }
+    }
+
+    pub fn write(self, bytes: &[u8]) -> io::Result<()> {
+        self.write_with(|to| to.write_all(bytes).and_then(|()| to.flush()))
+    }
+
+    pub fn write_buffer(self, buffer: &SpillBuffer) -> io::Result<()> {
+        self.write_with(|mut to| buffer.copy_to(&mut to))
+    }
+
+    fn write_with(self, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
+        match self {
+            Self::Stdout => write(&mut io::stdout().lock()),
+            // An error in writing to stderr is ignored, because it cannot be reported anywhere.
+            Self::Stderr => write(&mut io::stderr().lock()).or(Ok(())),
+        }
+    }
+}

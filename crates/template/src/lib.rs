@@ -1,0 +1,37 @@
+//! Placeholders in a command's arguments, and shell lines.
+//!
+//! It knows a task only as bytes, and runs nothing. Start reading at `parse`.
+//!
+//! `parse` finds the placeholders once, and `expand` fills them for each task with its `values`, which `fields` and
+//! `path` help to select. `line` compiles a shell command line, and `display` shows the result to users. `tag` fills
+//! the tag of printed output, and `output_name` the file name of `--output`. `shell`, `hints` and `unfilled` catch command
+//! lines that would not do what the user means, and `surprises` catches inputs that the command would misread.
+
+mod display;
+mod expand;
+mod fields;
+mod hints;
+mod line;
+mod output_name;
+mod parse;
+mod path;
+mod shell;
+mod surprises;
+mod tag;
+mod unfilled;
+mod values;
+
+pub use display::CommandDisplay;
+pub use expand::Arguments;
+pub use hints::{literal_placeholder_hints, log_dir_hint};
+pub use line::{Evaluation, Line};
+pub use output_name::{OUT_COLUMN, unreplaced_out_warning};
+pub use parse::{OutputTemplate, Syntax};
+pub use shell::{ScriptMistake, is_shell, script_mistake};
+pub use surprises::Surprises;
+pub use tag::{Tag, TagTemplate};
+pub use unfilled::{Invocation, Suspects, Unfilled};
+pub use values::Input;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,264 @@
+//! Compiles a shell command line with placeholders, so that the values need no quoting. Nothing here does I/O.
+//!
+//! No value is pasted into the line. Each placeholder becomes a reference to a variable, and the values are passed as
+//! the shell's arguments. `scanner` and `words` follow the line's syntax, to find the quoting around each placeholder
+//! (its `hole`). `usage` and `readers` find the common commands that evaluate a value once more. No scan can find them
+//! all.
+
+mod findings;
+mod hole;
+mod readers;
+mod scanner;
+mod usage;
+mod words;
+
+pub(super) use hole::{Reader, quoted_value};
+
+use findings::{Exposure, Findings, is_name};
+use hole::Number;
+
+use crate::parse::{Segment, Syntax};
+use crate::values::Values;
+use hole::{Hole, Place, Quoting};
+use wq_base::escape;
+
+/// The prefix of the shell variables that hold the placeholders' values. A number follows it, as in `_wq1`.
+const VARIABLE: &str = "_wq";
+
+/// The byte that stands for a placeholder while a shell command line is scanned. It is NUL, which no argument can
+/// contain.
+const MARK: u8 = 0;
+
+/// The maximum number of characters of a placeholder's value that an error message shows.
+const MAX_SHOWN: usize = 40;
+
+/// Whether the shell may run a task's body as code, which `--body-as-code` allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Evaluation {
+    Refused,
+    Allowed,
+}
+
+pub struct Line {
+    segments: Vec<Segment>,
+    /// The quoting and role of each placeholder, in their order. `None` if the command is a lone `{}`, so that each
+    /// input is itself a shell command line.
+    holes: Option<Vec<Hole>>,
+    /// The position in a shell arithmetic expression that a placeholder's value may reach, even indirectly through
+    /// variables or substitutions. If this is set, values that could run a command there, such as `a[$(cmd)]`, are
+    /// refused.
+    exposure: Option<Exposure>,
+    has_functions: bool,
+    program: Option<Vec<u8>>,
+}
+
+/// Scans the command line that `segments` make up, with `MARK` in place of each placeholder.
+fn scan_segments(segments: &[Segment]) -> Result<Findings, String> {
+    let mut marked = Vec::new();
+    let mut are_inputs = Vec::new();
+    for segment in segments {
+        if let Segment::Text(text) = segment {
+            marked.extend(text);
+        } else {
+            marked.push(MARK);
+            are_inputs.push(segment.is_input());
+        }
+    }
+
+    scanner::scan(&marked, are_inputs)
+        .map_err(|why| format!("cannot parse the quoting of COMMAND: {why}"))
+}
+
+/// Drops the checks that keep a value from running as code in the shell's arithmetic.
+fn drop_arithmetic_checks(found: &mut Findings) {
+    found.exposure = None;
+    for hole in &mut found.holes {
+        hole.number = None;
+    }
+}
+
+impl Line {
+    /// Compiles the shell command line `text`. Fails with a usage error if its quoting cannot be understood, or if a
+    /// placeholder's value would be run as code and `evaluation` refuses that.
+    pub fn compile(text: &[u8], syntax: &Syntax, evaluation: Evaluation) -> Result<Self, String> {
+        // If the command is a lone `{}`, each input is itself a command line, so there is no quoting to follow.
+        if text.trim_ascii() == syntax.whole_body().as_bytes() && *syntax != Syntax::Literal {
+            return Ok(Self {
+                segments: syntax.parse(text.trim_ascii()),
+                holes: None,
+                exposure: None,
+                has_functions: false,
+                program: None,
+            });
+        }
+
+        let segments = syntax.parse(text);
+        let mut found = scan_segments(&segments)?;
+
+        if evaluation == Evaluation::Allowed {
+            drop_arithmetic_checks(&mut found);
+        } else if let Some(evaluator) = found.evaluator {
+            return Err(evaluator.refusal().to_owned());
+        }
+
+        Ok(Self {
+            segments,
+            holes: Some(found.holes),
+            exposure: found.exposure,
+            has_functions: !found.functions.is_empty(),
+            program: found.program.map(|(_depth, name)| name),
+        })
+    }
+
+    /// Whether the command is a lone `{}`, so that each input is itself a shell command line.
+    pub fn is_input(&self) -> bool {
+        self.holes.is_none()
+    }
+
+    /// Returns the name of the main program of this shell command line. That is its first program, apart from commands
+    /// that only prepare the work, such as `cd` and `for`.
+    pub fn program(&self) -> Option<&[u8]> {
+        self.program.as_deref()
+    }
+
+    /// Whether the last placeholder is an unquoted argument of a command. When `{}` is appended to a command line that
+    /// has no placeholder, this checks that the input will be passed as an argument.
+    pub fn ends_with_argument(&self) -> bool {
+        let last = self.holes.iter().flatten().next_back();
+        last.is_some_and(|hole| hole.quoting == Quoting::None && hole.place != Place::Program)
+    }
+
+    /// Returns the shell script with variable references in place of the placeholders, so that its syntax can be
+    /// checked without a task.
+    pub fn skeleton(&self) -> Vec<u8> {
+        let parts = self.parts().map(|part| match part {
+            (Segment::Text(text), _) => text.clone(),
+            (_, Some(hole)) => hole.reference(VARIABLE, self.has_functions).into_bytes(),
+            (_, None) => Vec::new(),
+        });
+        parts.flatten().collect()
+    }
+
+    pub(super) fn segments(&self) -> &[Segment] {
+        &self.segments
+    }
+
+    /// Returns the placeholders whose value a program could take for an option.
+    pub(super) fn possible_options(&self) -> impl Iterator<Item = &Segment> {
+        self.parts()
+            .filter(|(_, hole)| hole.is_some_and(|hole| hole.place == Place::PossibleOption))
+            .map(|(segment, _)| segment)
+    }
+
+    /// Returns the placeholders whose value is more than a plain argument. Each comes with a `Reader`, which says
+    /// whether another shell (as with ssh) parses the value, or the value is run as a program.
+    pub(super) fn readers(&self) -> impl Iterator<Item = (&Segment, Reader)> {
+        self.parts()
+            .filter_map(|(segment, hole)| Some((segment, hole?.reader?)))
+    }
+
+    /// Returns the shell's arguments after `-c`: the script and, if there are values, the name for `$0` and the
+    /// values.
+    pub(super) fn arguments(&self, values: &Values<'_>) -> Result<Vec<Vec<u8>>, String> {
+        let mut passed = Vec::new();
+        let line = self.render(values, |hole, value| {
+            passed.push(value);
+            hole.reference(&format!("{VARIABLE}{}", passed.len()), self.has_functions)
+        })?;
+        if passed.is_empty() {
+            return Ok(vec![line]);
+        }
+
+        // Start the script by copying its arguments into variables, because `$1` would change within functions and
+        // after `shift` or `set`. Add no newline after these assignments, so that the line numbers in the shell's
+        // errors match the user's script.
+        let assignments = (1..=passed.len()).map(|n| format!("{VARIABLE}{n}=${{{n}}}"));
+        let assignments = assignments.collect::<Vec<_>>().join(" ");
+        let script = [assignments.as_bytes(), b"; set --; ", &line].concat();
+        Ok([script, b"sh".to_vec()].into_iter().chain(passed).collect())
+    }
+
+    /// Returns the shell command line with the quoted `values` in place of its placeholders, for users to read.
+    pub(super) fn display(&self, values: &Values<'_>) -> Result<Vec<u8>, String> {
+        self.render(values, |hole, value| hole.literal(&value))
+    }
+
+    /// Returns the shell command line with each placeholder replaced by what `write` returns for its value. Fails if a
+    /// value is missing, or is not safe in the shell's arithmetic.
+    fn render(
+        &self,
+        values: &Values<'_>,
+        mut write: impl FnMut(&Hole, Vec<u8>) -> String,
+    ) -> Result<Vec<u8>, String> {
+        let mut line = Vec::new();
+        for (segment, hole) in self.parts() {
+            let mut words = values.of(segment)?;
+            if let Some(hole) = hole {
+                for word in &mut words {
+                    if let Some(number) = hole.number {
+                        check_number(word, number)?;
+                    } else if let Some(exposure) = self.exposure {
+                        check_substitutions(word, exposure)?;
+                    }
+                    *word = write(hole, std::mem::take(word)).into_bytes();
+                }
+            }
+            line.extend(words.join(&b' '));
+        }
+
+        Ok(line)
+    }
+
+    /// Returns the pieces of the command line in order. A placeholder comes with its `Hole` (its quoting and role), and
+    /// literal text with `None`.
+    fn parts(&self) -> impl Iterator<Item = (&Segment, Option<&Hole>)> {
+        let mut holes = self.holes.iter().flatten();
+        self.segments.iter().map(move |segment| match segment {
+            Segment::Text(_) => (segment, None),
+            _ => (segment, holes.next()),
+        })
+    }
+}
+
+/// Fails unless `value` is a number of the kind `number`. Bash evaluates any other operand of arithmetic as an
+/// expression, which can run commands.
+fn check_number(value: &[u8], number: Number) -> Result<(), String> {
+    let ([b'-' | b'+', digits @ ..] | digits) = value.trim_ascii();
+    let is_digit = |byte: &u8| match number {
+        Number::Whole => byte.is_ascii_digit(),
+        Number::Digits => byte.is_ascii_alphanumeric(),
+    };
+    if !digits.is_empty() && digits.iter().all(is_digit) {
+        return Ok(());
+    }
+
+    Err(format!(
+        "the shell's arithmetic needs a whole number, not `{:.MAX_SHOWN$}`; allow it with --body-as-code",
+        escape(value)
+    ))
+}
+
+fn check_substitutions(value: &[u8], exposure: Exposure) -> Result<(), String> {
+    let opens = |pair: &[u8]| is_name(pair[0]) && pair[1] == b'[';
+    let subscript = match exposure {
+        Exposure::Operand => &value[value.windows(2).position(opens).unwrap_or(value.len())..],
+        Exposure::Subscript => value,
+    };
+
+    let has_backquotes = memchr::memchr_iter(b'`', subscript).count() > 1;
+    if !has_backquotes
+        && !subscript
+            .windows(2)
+            .any(|pair| pair == b"$(" || pair == b"${")
+    {
+        return Ok(());
+    }
+
+    Err(format!(
+        "`{:.MAX_SHOWN$}` could run a command in the shell's arithmetic; allow it with --body-as-code",
+        escape(value)
+    ))
+}
+
+#[cfg(test)]
+mod tests;
