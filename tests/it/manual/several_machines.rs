@@ -8,7 +8,7 @@ use std::time::Duration;
 
 const PAGE: &str = include_str!("../../../docs/guide/several-machines.md");
 
-/// `scripts/ci/check-docker-run` runs this block.
+/// `scripts/check/docker-run` runs this block.
 const NOT_RUN: &str = "docker run";
 
 /// Starting two brokers and three calls of `rabbitmqctl` alone take a minute on a busy machine.
