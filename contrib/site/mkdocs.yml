@@ -1,8 +1,8 @@
 # The manual's site. Build it with scripts/site, which links the pages into docs_dir.
 site_name: work-queue
 site_description: The work queue for the shell
-docs_dir: target/site-source
-site_dir: target/site
+docs_dir: ../../target/site-source
+site_dir: ../../target/site
 strict: true
 
 validation:
@@ -28,7 +28,7 @@ theme:
 extra_css: [site.css]
 extra_javascript: [site.js]
 
-hooks: [contrib/site/hooks.py]
+hooks: [hooks.py]
 
 markdown_extensions:
   - pymdownx.highlight
