@@ -8,8 +8,11 @@ use std::time::{Duration, Instant};
 /// Cases per property in a normal test run. All properties together take a few seconds.
 const CASES: u32 = 256;
 
-/// Checks `test` against the same [`CASES`] values from `strategy` in every run, or against random
-/// ones for `FUZZ_SECONDS` if that variable is set. A failing case is shrunk and printed.
+/// Checks `test` against the same `CASES` values from `strategy` in every run, or against random
+/// ones for `FUZZ_SECONDS` if that variable is set.
+///
+/// # Panics
+/// If a case fails. That case is shrunk and printed.
 pub fn check<S: Strategy>(strategy: &S, test: impl Fn(S::Value) -> Result<(), TestCaseError>) {
     let seconds = std::env::var("FUZZ_SECONDS").ok();
     let limit = seconds.and_then(|seconds| seconds.parse().ok());

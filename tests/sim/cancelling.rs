@@ -9,7 +9,7 @@ use wq_broker_model::random::Random;
 pub fn with_faults(random: &Random, mut faults: Vec<(Duration, Fault)>) -> Vec<(Duration, Fault)> {
     let mut random = random.clone();
     // Skips one draw so that cancellations do not always coincide with busy hosts.
-    random.next();
+    random.next_u64();
     if faults.is_empty() || !random.chance(30) {
         return faults;
     }

@@ -258,7 +258,7 @@ fn sender(
         waits,
         care: {
             // This unused draw preserves the schedules of the regression seeds.
-            random.next();
+            random.next_u64();
             *random.pick(&[
                 Thoroughness::Quick,
                 Thoroughness::Quick,
@@ -275,7 +275,7 @@ pub fn task(random: &mut Random, key: usize, size: usize, origin: Origin, waits:
     let mut properties = Properties::persistent();
     if origin != Origin::Foreign {
         let mut rest = [0; 10];
-        rest[..8].copy_from_slice(&random.next().to_be_bytes());
+        rest[..8].copy_from_slice(&random.next_u64().to_be_bytes());
         let id = uuid::Builder::from_unix_timestamp_millis(1_700_000_000_000, &rest);
         properties = properties
             .with_id(id.into_uuid().to_string())

@@ -78,7 +78,7 @@ pub fn run(action: Action, report: &mut Report) -> Result<ExitCode> {
     match action {
         Action::Start(listen) => start_and_print_url(listen.as_ref(), report)?,
         Action::SetIdleStop(idle_stop) => {
-            set_idle_stop(&Directory::lock(report)?, idle_stop, report)?
+            set_idle_stop(&Directory::lock(report)?, idle_stop, report)?;
         }
         Action::Stop => node::stop(&Directory::lock(report)?, report)?,
         Action::Status => return Ok(status::run(report)?),

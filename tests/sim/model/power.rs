@@ -25,7 +25,7 @@ impl Broker {
         }
         let now = self.now;
         let series = self.settings.series;
-        let mut random = Random::new(self.random.next());
+        let mut random = Random::new(self.random.next_u64());
         for queue in self.queues.values_mut() {
             self.lost.extend(queue.crash(now, series, &mut random));
         }

@@ -106,7 +106,7 @@ impl Run {
             consumer_timeout: scenario.consumer_timeout,
             ..Settings::new(scenario.series)
         };
-        let broker = Broker::new(settings, Random::new(random.next()));
+        let broker = Broker::new(settings, Random::new(random.next_u64()));
         let trace = match record {
             Record::No => Trace::Off,
             Record::Yes => Trace::On(Vec::new()),
@@ -122,7 +122,7 @@ impl Run {
             .note(Time::ZERO, || format!("round trips: {round_trips:?}"));
         world.round_trips = round_trips;
         if let Some(percent) = scenario.lost_reply_percent {
-            world.control.random = Random::new(world.random.next());
+            world.control.random = Random::new(world.random.next_u64());
             world.control.has_latency = true;
             world.control.lost_reply_percent = percent;
         }

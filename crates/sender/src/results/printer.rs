@@ -13,7 +13,7 @@ use wq_amqp::AckToken;
 use wq_base::Fault;
 use wq_base::output::Report;
 
-/// The settings of a [`Printer`].
+/// The settings of a `Printer`.
 #[derive(Clone, Debug)]
 pub struct PrinterConfig {
     pub format: ResultFormat,

@@ -128,7 +128,7 @@ impl WorkerActor {
         let watcher = plan
             .fleet
             .until_done
-            .then(|| watcher_id(started, world.control.random.next()));
+            .then(|| watcher_id(started, world.control.random.next_u64()));
         let settings = settings(&plan, format!("{actor}.{generation}"), queue, watcher);
         let moment = moment(world);
         let work_type = plan.queue_type.map(type_name);
