@@ -125,7 +125,9 @@ pub struct Common {
         long,
         value_name = "FORMAT",
         default_value = "text",
-        help_heading = "Output", value_parser = LOG_FORMATS)]
+        help_heading = "Output",
+        value_parser = LOG_FORMATS
+    )]
     pub log_format: LogFormat,
 
     /// Print shell completions or the manual page, then exit
@@ -149,7 +151,9 @@ pub struct Common {
         long,
         value_name = "WHEN",
         default_value = "auto",
-        help_heading = "Output", value_parser = COLORS)]
+        help_heading = "Output",
+        value_parser = COLORS
+    )]
     pub color: Color,
 
     /// Caches [`Common::connection_options`].

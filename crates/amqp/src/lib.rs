@@ -4,7 +4,7 @@
 //! establishes a connection, then `channel` and `consuming`. The wrapper handles these amiquip pitfalls:
 //!
 //! 1. Dropping a `Consumer` races with its own cancel: `consuming` cancels and drains it first.
-//! 2. `ConfirmSmoother` turns nacks into acks: `publisher::core` tracks delivery tags itself.
+//! 2. `ConfirmSmoother` turns nacks into acks: the publisher of `wq-queue` tracks delivery tags itself.
 //! 3. `close` and every drop hang while the broker blocks the connection: `kill_switch` guards each
 //!    call, and [`Connection`] shuts down the socket before it is dropped.
 //! 4. The I/O thread panics if client and server close simultaneously: [`silence_client_panics`] hides the

@@ -1,4 +1,4 @@
-//! Flags: empty files by which our commands and the script `timers.erl`, which runs inside the broker, signal each
+//! Flags: empty files by which our commands and the `timers`, which run inside the broker, signal each
 //! other.
 //!
 //! The files are empty so that they can be created even on a full disk. Each start of the broker removes all flags.

@@ -1,4 +1,4 @@
-//! The time without a connection after which a broker that was started on demand stops itself. `timers.erl` applies
+//! The time without a connection after which a broker that was started on demand stops itself. A timer applies
 //! this setting.
 
 use crate::directory::Directory;

@@ -1,4 +1,5 @@
-% The private broker evaluates this file in its directory when it has started. `worker broker` rewrites it, and binds
-% the variables above. Each timer is a process of its own, so one that fails on a later RabbitMQ affects nothing else.
+% `worker broker` joins the timers into timers.erl, puts their parameters in front, and rewrites that file at each start.
+% The broker evaluates it once it has started. Each timer is a process of its own, so a timer that fails on a later
+% RabbitMQ affects nothing else.
 
 Second = fun() -> timer:sleep(1000) end.

@@ -1,5 +1,5 @@
 //! The sources of tasks. A thread reads the `list` in chunks of records, using `lines` or `csv`.
-//! `groups` may join records, and `pending` turns each record into a task when it is due. `pipe` notes how far a pipe is read.
+//! `groups` may join records, and `pending` turns each record into a task when it is due.
 //! For `worker run`, `combined` loads several lists, and `combinations` generates their records.
 
 mod combinations;
