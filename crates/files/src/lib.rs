@@ -1,6 +1,6 @@
 //! The user's files: outputs that are either complete or absent, and their transfer between machines.
 //!
-//! It knows nothing of brokers or queues, and runs no command. Start reading at `output_file::rules`. Each module
+//! This crate knows nothing of brokers or queues, and runs no command. Start reading at `output_file::rules`. Each module
 //! imports only those below it.
 //!
 //! - [`transfer`]: carries files to the hosts and back, for `--transfer`.

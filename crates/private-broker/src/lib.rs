@@ -1,6 +1,6 @@
 //! `worker broker`: a private RabbitMQ for the current user.
 //!
-//! It knows nothing of tasks or workers. Start reading at [`run`], then `node`.
+//! This crate knows nothing of tasks or workers. Start reading at [`run`], then `node`.
 //!
 //! `installation` finds RabbitMQ, `machine` finds the directory, `state` holds what outlasts a restart, `address`
 //! and `ports` choose where it listens, `configuration` writes the settings, `node` starts and stops the processes,

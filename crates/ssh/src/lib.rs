@@ -1,6 +1,6 @@
 //! `worker -S`: runs a worker on each host through `ssh`.
 //!
-//! It does not depend on the consumer: it knows a worker by its command line, signals, output and exit code. Start
+//! This crate does not depend on the consumer: it knows a worker by its command line, signals, output and exit code. Start
 //! reading at `launcher`.
 //!
 //! ```text

@@ -1,6 +1,6 @@
 //! Placeholders in a command's arguments, and shell lines.
 //!
-//! It knows a task only as bytes, and runs nothing. Start reading at `parse`.
+//! This crate knows a task only as bytes, and runs nothing. Start reading at `parse`.
 //!
 //! `parse` finds the placeholders once, and `expand` fills them for each task with its `values`, which `fields` and
 //! `path` help to select. `line` compiles a shell command line, and `display` shows the result to users. `tag` fills

@@ -50,7 +50,7 @@ pub(super) enum Segment {
 pub(super) const OUT: &str = "out";
 
 /// The value of `--output`, which is a file name with placeholders, and the syntax of these placeholders. The module
-/// `output` fills them.
+/// `output_name` fills them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutputTemplate {
     pub(super) text: Vec<u8>,
