@@ -1,7 +1,7 @@
 //! Connections to RabbitMQ. This is the wrapper around amiquip, and the only crate that uses that client library.
 //!
-//! This crate knows messages and queues, but not tasks, and its callers need no amiquip type. Start reading at `open`, which
-//! establishes a connection, then `channel` and `consuming`. The wrapper handles these amiquip pitfalls:
+//! This crate knows messages and queues, but not tasks, and its callers need no amiquip type. Start reading at `open`,
+//! which establishes a connection, then `channel` and `consuming`. The wrapper handles these amiquip pitfalls:
 //!
 //! 1. Dropping a `Consumer` races with its own cancel: `consuming` cancels and drains it first.
 //! 2. `ConfirmSmoother` turns nacks into acks: the publisher of `wq-queue` tracks delivery tags itself.

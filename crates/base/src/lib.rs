@@ -1,6 +1,7 @@
 //! What every other crate needs: faults and exit codes, broker URLs, signals, threads, text, time and output.
 //!
-//! This crate never talks to a broker. Start reading at `fault`, then [`output::Report`], through which all messages are printed.
+//! This crate never talks to a broker. Start reading at `fault`, then [`output::Report`], through which all messages
+//! are printed.
 //!
 //! - [`output`]: text, JSON events and progress bars.
 //! - [`terms`]: the words that differ between messages about a queue and messages about a job.

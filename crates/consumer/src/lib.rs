@@ -1,7 +1,7 @@
 //! The tutorial's worker: consumes tasks, has them run, and then acknowledges, retries or dead-letters them.
 //!
-//! This crate knows nothing of the command line, the subcommands or ssh. Start reading at `startup`, which takes a [`Config`]
-//! and runs the `event_loop`. The loop owns these components:
+//! This crate knows nothing of the command line, the subcommands or ssh. Start reading at `startup`, which takes a
+//! [`Config`] and runs the `event_loop`. The loop owns these components:
 //!
 //! - [`core`] makes all decisions about tasks, without I/O.
 //! - `connection` consumes and acknowledges; `reconnect` reopens the connection.

@@ -1,7 +1,7 @@
 //! What senders and workers must agree on: tasks, the queues that hold them, and confirmed publishing.
 //!
-//! This crate knows neither how a list is parsed nor how a task is run. Start reading at [`task`], and go upwards. Each module
-//! imports only those below it.
+//! This crate knows neither how a list is parsed nor how a task is run. Start reading at [`task`], and go upwards. Each
+//! module imports only those below it.
 //!
 //! - [`barrier`]: lets `worker wait` separate the stages of a pipeline.
 //! - [`history`]: writes the record of a job, which `--history` turns on.

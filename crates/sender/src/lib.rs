@@ -1,7 +1,7 @@
 //! Reads tasks, publishes them, and prints their results, for `new_task` and `worker run`.
 //!
-//! This crate takes a [`Config`], and knows nothing of the command line or of how tasks are run. Start reading at `single`.
-//! Dependencies point down this list:
+//! This crate takes a [`Config`], and knows nothing of the command line or of how tasks are run. Start reading at
+//! `single`. Dependencies point down this list:
 //!
 //! - `single`, `bulk` and `collect` each run one mode and choose its exit code. `embedded` sends the
 //!   list of `worker run`.

@@ -1,7 +1,7 @@
 //! `worker -S`: runs a worker on each host through `ssh`.
 //!
-//! This crate does not depend on the consumer: it knows a worker by its command line, signals, output and exit code. Start
-//! reading at `launcher`.
+//! This crate does not depend on the consumer: it knows a worker by its command line, signals, output and exit code.
+//! Start reading at `launcher`.
 //!
 //! ```text
 //! launcher ─► ssh ─► bootstrap.sh ─► agent ─► worker ─► commands
