@@ -90,7 +90,7 @@ pub(crate) fn pipe() -> io::Result<(OwnedFd, OwnedFd)> {
 }
 
 #[cfg(target_vendor = "apple")]
-pub fn pipe() -> io::Result<(OwnedFd, OwnedFd)> {
+pub(crate) fn pipe() -> io::Result<(OwnedFd, OwnedFd)> {
     use rustix::io::{FdFlags, fcntl_setfd};
     let (reader, writer) = rustix::pipe::pipe()?;
     fcntl_setfd(&reader, FdFlags::CLOEXEC)?;
