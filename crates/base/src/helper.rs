@@ -3,17 +3,11 @@
 //! Some child processes need a setup step such as `setsid`, but safe Rust cannot run code between `fork` and `exec`.
 //! This executable is therefore started as the child, performs the step on itself, and then executes the real program.
 
-use crate::disk::await_quiet;
-use crate::{interrupt_handle, run_with_timeout};
 use anyhow::{Context as _, Result};
-use rustix::fs::{FlockOperation, flock};
 use std::ffi::OsString;
-use std::fs::File;
 use std::os::fd::RawFd;
 use std::os::unix::process::CommandExt as _;
-use std::path::{self, Path};
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::process::Command;
 use std::{env, fs, io};
 use strum::{AsRefStr, EnumString};
 
@@ -33,12 +27,6 @@ pub enum Role {
     /// tasks that are still running.
     #[strum(serialize = "--internal-keeper")]
     Keeper,
-    /// Syncs the file system of a directory.
-    #[strum(serialize = "--internal-sync")]
-    Sync,
-    /// Like `Sync`, once the machine is no longer busy.
-    #[strum(serialize = "--internal-sync-when-quiet")]
-    SyncWhenQuiet,
 }
 
 impl Role {
@@ -55,81 +43,6 @@ impl Role {
         command.arg(self.as_ref());
         Ok(command)
     }
-}
-
-/// A process that syncs a whole file system. A thread would not do, because a process cannot exit, or be killed, while
-/// one of its threads is in such a sync.
-pub struct FileSystemSync(Child);
-
-impl FileSystemSync {
-    pub fn start(directory: &Path) -> io::Result<Self> {
-        Self::spawn(Role::Sync, directory, Stdio::null())
-    }
-
-    /// The process holds the lock on the file `locked` for as long as it waits.
-    pub fn start_when_quiet(directory: &Path, locked: File) -> io::Result<Self> {
-        Self::spawn(Role::SyncWhenQuiet, directory, locked.into())
-    }
-
-    fn spawn(role: Role, directory: &Path, stdin: Stdio) -> io::Result<Self> {
-        // The path under `/proc` still works after an upgrade has replaced this executable.
-        let own = Path::new("/proc/self/exe");
-        let mut command = Command::new(if own.exists() {
-            own.into()
-        } else {
-            env::current_exe()?
-        });
-        command.arg(role.as_ref()).arg(path::absolute(directory)?);
-
-        // The process may outlive this one, so it must keep no pipe or directory open. Ctrl+C must not end it.
-        command.current_dir("/").stdin(stdin);
-        command.stdout(Stdio::null()).stderr(Stdio::null());
-        command.process_group(0).spawn().map(Self)
-    }
-
-    /// Returns whether the sync has succeeded.
-    pub fn wait(mut self) -> bool {
-        self.0.wait().is_ok_and(|status| status.success())
-    }
-
-    /// Returns whether the sync ends within `timeout`. If not, it goes on in the background.
-    pub fn ends_within(self, timeout: Duration) -> bool {
-        let (_handle, never) = interrupt_handle();
-        let ended = run_with_timeout(timeout, &never, move || Ok(self.wait()));
-        matches!(ended, Some(Ok(_)))
-    }
-}
-
-/// The work of a [`FileSystemSync`].
-pub fn sync_file_system(arguments: &[OsString]) -> Result<()> {
-    close_inherited_descriptors();
-    let directory = arguments.first().context("no directory is given")?;
-
-    #[cfg(target_os = "linux")]
-    rustix::fs::syncfs(File::open(directory)?)?;
-    #[cfg(not(target_os = "linux"))]
-    let _ = directory;
-    Ok(())
-}
-
-/// Gives up if the machine stays busy, because Linux then writes the data by itself.
-pub fn sync_file_system_when_quiet(arguments: &[OsString]) -> Result<()> {
-    close_inherited_descriptors();
-
-    let is_quiet = await_quiet();
-
-    // This sync may miss what is written from now on, so a call that ends later must start another helper.
-    let _ = flock(io::stdin(), FlockOperation::Unlock);
-
-    // A call may have left its sync to this helper only a moment ago, and gets a whole wait too.
-    if !is_quiet && !await_quiet() {
-        return Ok(());
-    }
-
-    // The later calls need this sync even if the first call's directory has been removed.
-    let directory = Path::new(arguments.first().context("no directory is given")?);
-    let remaining = directory.ancestors().find(|path| path.exists());
-    sync_file_system(&[remaining.unwrap_or(directory).into()])
 }
 
 pub fn exec_as_daemon(command: &[OsString]) -> Result<()> {

@@ -3,7 +3,6 @@
 
 use crate::checkpoint::{Checkpoint, HEADER_SIZE};
 use crate::format::Size;
-use crate::last_sync::LastSync;
 use crate::reserve::{allocate, disable_copy_on_write};
 use crate::syncer::{ResultFiles, Syncer};
 use crate::{Entry, Ledger, digests, format, legacy};
@@ -59,9 +58,10 @@ impl Journal {
         }
     }
 
-    /// Returns the last checkpoint of the job in `directory`, if the machine has restarted since.
-    pub fn checkpoint_before_restart(directory: &Path) -> Option<Checkpoint> {
-        Checkpoint::read_after_restart(&File::open(directory.join(FILE)).ok()?, directory)
+    /// Whether the machine has restarted since the last checkpoint of the job in `directory`.
+    pub fn predates_restart(directory: &Path) -> bool {
+        File::open(directory.join(FILE))
+            .is_ok_and(|file| Checkpoint::read_after_restart(&file, directory).is_some())
     }
 
     /// Applies the stored entries of the job in `directory` to `ledger`, and opens their file for appending. Each
@@ -211,13 +211,13 @@ impl Journal {
     }
 
     /// Frees the reserved space, takes the last checkpoint, and compacts the file.
-    pub fn close(&mut self, ledger: &Ledger) -> io::Result<LastSync> {
+    pub fn close(&mut self, ledger: &Ledger) -> io::Result<()> {
         self.file.set_len(self.end)?;
         self.allocated = self.end;
-        let last_sync = self.syncer.finish()?;
+        self.syncer.finish()?;
 
         self.compact(ledger, RESERVE);
-        Ok(last_sync)
+        Ok(())
     }
 
     /// Rewrites the file if that frees most of it. Without room for a copy, the file stays as it is.

@@ -13,14 +13,13 @@
 //! - [`merging`] adds what the other jobs of the same line have done.
 //! - [`mod@format`] encodes the entries, and reads them up to a torn one.
 //! - `journal` is the file, which has a `reserve` for a full disk, and `syncer` writes it to disk in the background. Its
-//!   `checkpoint` says which successes can be trusted after a power cut, and `last_sync` ends a call.
+//!   `checkpoint` says which successes can be trusted after a power cut.
 //! - `legacy` reads the files of release 0.4.0.
 
 mod checkpoint;
 mod digests;
 pub mod format;
 mod journal;
-mod last_sync;
 mod legacy;
 pub mod matching;
 pub mod merging;
@@ -31,7 +30,6 @@ mod turns;
 pub use checkpoint::{Checkpoint, HEADER_SIZE};
 pub use digests::{DigestFile, MAX_DIGESTS};
 pub use journal::Journal;
-pub use last_sync::LastSync;
 pub use syncer::{ResultFiles, Syncer};
 
 use std::ops::Range;

@@ -3,15 +3,13 @@
 //! A checkpoint syncs what the inputs have written, then the outcomes, and only then moves the header's mark.
 
 use crate::checkpoint::Checkpoint;
-use crate::last_sync::LastSync;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use std::{io, thread};
-use wq_base::disk::await_long_enough_pause;
-use wq_base::helper::FileSystemSync;
+use wq_base::disk::{await_long_enough_pause, is_busy};
 use wq_base::output::stdout_file;
 use wq_base::{lock, spawn};
 
@@ -35,13 +33,13 @@ struct Log {
     /// The offset at which the last complete entry ends.
     end: u64,
     safe_end: u64,
-    /// Whether the background thread is taking a checkpoint.
-    is_syncing: bool,
 }
 
 struct Shared {
     results: ResultFiles,
     log: Mutex<Log>,
+    /// Is locked while a checkpoint is being taken.
+    syncing: Mutex<()>,
 }
 
 pub struct Syncer {
@@ -63,9 +61,12 @@ impl Syncer {
             file,
             end,
             safe_end,
-            is_syncing: false,
         });
-        let shared = Arc::new(Shared { results, log });
+        let shared = Arc::new(Shared {
+            results,
+            log,
+            syncing: Mutex::default(),
+        });
         let (requests, pending) = bounded(1);
         let (report, errors) = bounded(1);
 
@@ -100,27 +101,29 @@ impl Syncer {
     }
 
     pub(crate) fn is_syncing(&self) -> bool {
-        lock(&self.shared.log).is_syncing
+        self.shared.syncing.try_lock().is_err()
     }
 
     pub(crate) fn take_error(&self) -> Option<io::Error> {
         self.errors.try_recv().ok()
     }
 
-    /// Takes the last checkpoint. It covers every entry, even if the file system's sync outlasts its timeout, because
-    /// an input of a call that has ended must not run again after an ordinary reboot. On a busy machine, that sync is
-    /// left to the returned value.
-    pub fn finish(&self) -> io::Result<LastSync> {
+    /// Takes the last checkpoint, after any that is under way. A busy machine's kernel is left to sync the file system. The
+    /// checkpoint covers every entry even so, because an input of a call that has ended must not run again after an
+    /// ordinary reboot.
+    pub fn finish(&self) -> io::Result<()> {
+        let _syncing = lock(&self.shared.syncing);
         let Some((file, checkpoint)) = self.shared.due() else {
-            return Ok(LastSync::default());
+            return Ok(());
         };
 
         let results = &self.shared.results;
-        let last_sync = results.file_system().map(LastSync::begin);
+        if !is_busy() {
+            let _ = results.sync_file_system();
+        }
         results.sync_files();
 
-        self.shared.commit(&file, checkpoint)?;
-        Ok(last_sync.unwrap_or_default())
+        self.shared.commit(&file, checkpoint)
     }
 }
 
@@ -147,11 +150,9 @@ impl Shared {
             }
 
             let started = Instant::now();
-            lock(&self.log).is_syncing = true;
             if let Err(error) = self.take_checkpoint() {
                 let _ = errors.try_send(error);
             }
-            lock(&self.log).is_syncing = false;
 
             paused_at = Instant::now();
             pause = MIN_PAUSE.max(PAUSE_FACTOR * started.elapsed());
@@ -159,15 +160,14 @@ impl Shared {
     }
 
     fn take_checkpoint(&self) -> io::Result<()> {
+        let _syncing = lock(&self.syncing);
         let Some((file, checkpoint)) = self.due() else {
             return Ok(());
         };
 
         // Another program's file can make this sync fail, so a failure only puts the checkpoint off.
-        if let Some(directory) = self.results.file_system() {
-            if !FileSystemSync::start(&directory).is_ok_and(FileSystemSync::wait) {
-                return Ok(());
-            }
+        if self.results.sync_file_system().is_err() {
+            return Ok(());
         }
 
         self.results.sync_files();
@@ -200,9 +200,15 @@ impl Shared {
 }
 
 impl ResultFiles {
-    /// Returns `None` if there is no file system to sync, as when only the remote hosts have the directory.
-    fn file_system(&self) -> Option<PathBuf> {
-        self.file_system.clone().filter(|path| path.is_dir())
+    /// Does nothing if only the remote hosts have the directory, or on a system without `syncfs`.
+    fn sync_file_system(&self) -> io::Result<()> {
+        match &self.file_system {
+            #[cfg(target_os = "linux")]
+            Some(directory) if directory.is_dir() => {
+                Ok(rustix::fs::syncfs(File::open(directory)?)?)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Errors are ignored, because the next write to such a file reports them.

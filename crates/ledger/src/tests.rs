@@ -50,7 +50,7 @@ impl Job {
     }
 
     fn close(&mut self) {
-        drop(self.journal.close(&self.ledger).unwrap());
+        self.journal.close(&self.ledger).unwrap();
     }
 
     fn path(&self) -> std::path::PathBuf {

@@ -57,7 +57,7 @@ pub(super) fn make(
             let mut result = run(attempt.path());
             let has_filled_disk = result
                 .as_mut()
-                .is_ok_and(|run| check_for_full_disk(&attempt, job, run));
+                .is_ok_and(|run| check_for_full_disk(&target, &attempt, job, run));
 
             let result = finish(slot, *attempt, result, &mut warnings);
             if has_filled_disk && headers::attempt(&job.task) == 1 {
@@ -84,20 +84,28 @@ pub(super) fn make(
 
 /// Returns whether the command of `run` has left the disk of its output full, and keeps such a command from counting as
 /// a success. The exception is a command that has edited its input, which must not run twice.
-fn check_for_full_disk(attempt: &Attempt<'_>, job: &DeliveredTask, run: &mut RunOutput) -> bool {
+fn check_for_full_disk(
+    target: &Target<'_>,
+    attempt: &Attempt<'_>,
+    job: &DeliveredTask,
+    run: &mut RunOutput,
+) -> bool {
+    // On NFS, a probe in the attempt's directory could linger, and be taken for an extra file.
+    let directory = target.path().with_file_name(".");
+
     let outcome = &mut run.outcome;
     let number = headers::attempt(&job.task);
-    if !disk::may_have_cut_output(attempt.path(), &outcome.stderr, number) {
+    if !disk::may_have_cut_output(&directory, &outcome.stderr, number) {
         return false;
     }
 
     if outcome.status == ExitStatus::Exit(0) && !attempt.has_changed_input() {
         outcome.status = ExitStatus::Refused(MAY_BE_CUT.to_owned());
     }
-    !disk::has_room(attempt.path(), 0)
+    !disk::has_room(&directory, 0)
 }
 
-/// Returns `run`, unless it has failed on a full disk. Such an attempt does not count, and runs again once there is room.
+/// Returns `run`, but waits for room if it has failed on a full disk. An input's first such attempt does not count.
 fn excuse_if_disk_is_full(
     target: &Target<'_>,
     wait: RoomWait<'_>,
@@ -126,7 +134,10 @@ fn excuse_if_disk_is_full(
     }
 
     target.await_room(wait).map_err(without_room)?;
-    Err(CannotRun::ForNow(DISK_WAS_FULL.to_owned()))
+    if target.take_excuse() {
+        return Err(CannotRun::ForNow(DISK_WAS_FULL.to_owned()));
+    }
+    Ok(run)
 }
 
 fn without_room(end: NoRoom) -> CannotRun {

@@ -48,6 +48,7 @@ pub use tls::{Certificates, Tls};
 pub use transcript::replay;
 pub use version::{
     Version, is_root, may_cut_power, may_mount_fuse, may_unshare, report_skipped, require_program,
+    tell,
 };
 
 use std::fmt::Display;

@@ -96,7 +96,7 @@ pub fn is_root() -> bool {
     is_root
 }
 
-pub(super) fn tell(what: &str) {
+pub fn tell(what: &str) {
     let test = std::thread::current();
     let line = format!("{}: {what}\n", test.name().unwrap_or("a test"));
     // The test runner would capture `eprintln!`.

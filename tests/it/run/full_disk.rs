@@ -136,3 +136,14 @@ fn a_disk_on_which_no_output_fits_counts_as_full() {
         ended.expect(0).says("12 done");
     }
 }
+
+#[test]
+#[ignore = "needs namespaces"]
+fn an_input_that_fills_the_disk_each_time_is_excused_once() {
+    let script = "worker run --retries 0 --output disk/{} 'echo {} {out} >> ran; cat /dev/zero > disk/filler' ::: a 2> errors &
+        for n in 1 2; do until [ $(grep -c 'waiting up to' errors) = $n ]; do sleep 0.05; done; rm disk/filler; done
+        wait $!; echo $? $(wc -l < ran)";
+    if let Some(ended) = with_small_disk(&User::new(), script) {
+        assert_eq!(ended.stdout, "1 2\n", "{ended}");
+    }
+}

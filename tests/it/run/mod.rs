@@ -24,6 +24,9 @@ mod jobs;
 /// What a job repeats and loses after a disaster, and when it ends.
 mod ledger;
 
+/// Full disks of ext4, XFS and btrfs, and unmounting.
+mod file_systems;
+
 /// What a run does while its disk is full.
 mod full_disk;
 

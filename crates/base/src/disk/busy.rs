@@ -9,16 +9,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// The longest pause between two syncs on a busy machine.
-pub const MAX_BUSY_PAUSE: Duration = Duration::from_secs(300);
+const MAX_BUSY_PAUSE: Duration = Duration::from_secs(300);
 
 /// A machine with this many unsynced bytes counts as busy. A disk needs about half a second to write them.
 const BUSY_BYTES: u64 = 100_000_000;
 
 /// How many bytes a sync may write for each second of the pause before it. That takes a twentieth of a disk's time.
 const BYTES_PER_SECOND: u64 = 10_000_000;
-
-/// By default, Linux itself writes all data of this age.
-const WRITEBACK_AGE: Duration = Duration::from_secs(30);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -35,18 +32,6 @@ pub fn await_long_enough_pause(paused_at: Instant) {
 
 fn pause_for(unsynced_bytes: u64) -> Duration {
     Duration::from_secs(unsynced_bytes / BYTES_PER_SECOND).min(MAX_BUSY_PAUSE)
-}
-
-/// Waits while the machine is busy. Returns `false` if it stays busy until Linux itself writes the present data.
-pub(crate) fn await_quiet() -> bool {
-    let started = Instant::now();
-    while started.elapsed() < WRITEBACK_AGE {
-        if !is_busy() {
-            return true;
-        }
-        thread::sleep(POLL_INTERVAL);
-    }
-    false
 }
 
 #[cfg(test)]

@@ -3,11 +3,9 @@
 mod busy;
 mod room;
 
-pub(crate) use busy::await_quiet;
-pub use busy::{MAX_BUSY_PAUSE, await_long_enough_pause, is_busy};
+pub use busy::{await_long_enough_pause, is_busy};
 pub use room::{
-    NoRoom, PROBE_SIZE, RoomWait, has_room, is_full, is_room_awaited, may_have_cut_output,
-    mentions_full_disk,
+    NoRoom, RoomWait, has_room, is_full, is_room_awaited, may_have_cut_output, mentions_full_disk,
 };
 
 use std::fs;

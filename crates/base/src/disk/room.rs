@@ -17,10 +17,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const SHORTAGE_GAP: Duration = Duration::from_secs(5);
 
 /// How many bytes a disk must take, if it is not to count as full.
-pub const PROBE_SIZE: usize = 64 * 1024;
+const SMALL_PROBE: u64 = 64 << 10;
 
-/// A disk with more free bytes is not probed after each command.
-const NEARLY_FULL: u64 = 16 << 20;
+/// The same for a disk that reports less than [`NEARLY_FULL`]. Linux refuses a large write in units of up to 2 MiB, so
+/// a command that has filled a disk can leave that much.
+const LARGE_PROBE: u64 = (2 << 20) + SMALL_PROBE;
+const NEARLY_FULL: u64 = 64 << 20;
+
+/// Keeps large probes from taking each other's room.
+static LARGE_PROBE_TURN: Mutex<()> = Mutex::new(());
 
 /// How programs say that a disk is full. Many remove their partial output, so the disk itself no longer shows it.
 const FULL_DISK_SIGNS: [&str; 2] = ["No space left on device", "Disk quota exceeded"];
@@ -108,8 +113,7 @@ pub fn mentions_full_disk(stderr: &[u8]) -> bool {
 /// Whether a command that has just ended may have failed to write to the disk of `path`. Some programs, such as ffmpeg and
 /// sqlite3, exit with 0 all the same. `stderr` counts only in the first `attempt`, because it may concern another disk.
 pub fn may_have_cut_output(path: &Path, stderr: &[u8], attempt: u64) -> bool {
-    let is_short = free_bytes(path).is_some_and(|free| free < NEARLY_FULL);
-    (is_short && !has_room(path, 0)) || (attempt == 1 && mentions_full_disk(stderr))
+    !has_room(path, 0) || (attempt == 1 && mentions_full_disk(stderr))
 }
 
 /// Whether some thread of this process is waiting for room.
@@ -117,22 +121,40 @@ pub fn is_room_awaited() -> bool {
     lock(&SHORTAGE).is_some_and(|shortage| shortage.seen_at.elapsed() < SHORTAGE_GAP)
 }
 
-/// Whether the disk of `path` would take a file of this many `bytes`, and at least a small file.
+/// Whether the disk of `path` would take a file of this many `bytes`, and not be full afterwards.
 pub fn has_room(path: &Path, bytes: u64) -> bool {
-    let is_too_small = free_bytes(path).is_some_and(|free| free < bytes);
-    !is_too_small && !probe(&nearest_directory(path), bytes).is_err_and(|error| is_full(&error))
+    !probe(&nearest_directory(path), bytes).is_err_and(|error| is_full(&error))
 }
 
-/// Claims space in `directory` for a moment. The figures of a disk show neither a quota nor a lack of inodes.
+/// Claims space in `directory` for a moment. The figures of a disk show no quota, no lack of inodes and no reserve, and
+/// btrfs counts a deleted file until a write needs its room.
 fn probe(directory: &Path, bytes: u64) -> io::Result<()> {
-    let mut file = tempfile::tempfile_in(directory)?;
-    file.write_all(&vec![1; PROBE_SIZE])?;
+    let size = probe_size(directory);
+    let _turn = (size > SMALL_PROBE).then(|| lock(&LARGE_PROBE_TURN));
 
+    let mut file = tempfile::tempfile_in(directory)?;
+    file.write_all(&vec![1; usize::try_from(size).map_err(io::Error::other)?])?;
+    if bytes == 0 {
+        return Ok(());
+    }
+
+    // An allocation that must fail would first take all room from the running commands.
+    if free_bytes(directory).is_some_and(|free| free < bytes) {
+        return Err(ErrorKind::StorageFull.into());
+    }
     #[cfg(target_os = "linux")]
-    rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, bytes.max(1))?;
-    #[cfg(not(target_os = "linux"))]
-    let _ = bytes;
+    rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), size, bytes)?;
     Ok(())
+}
+
+/// A probe takes at most a sixteenth of a tiny disk, which would otherwise always be full.
+fn probe_size(directory: &Path) -> u64 {
+    match rustix::fs::statvfs(directory) {
+        Ok(disk) if disk.f_bavail.saturating_mul(disk.f_frsize) < NEARLY_FULL => {
+            (disk.f_blocks.saturating_mul(disk.f_frsize) / 16).clamp(SMALL_PROBE, LARGE_PROBE)
+        }
+        _ => SMALL_PROBE,
+    }
 }
 
 /// Records that a disk is full now. Returns when the shortage began, and whether this call has begun it.

@@ -7,6 +7,7 @@ use super::target::Target;
 use indicatif::DecimalBytes;
 use wq_base::disk;
 use wq_base::disk::{NoRoom, RoomWait};
+use wq_base::lock;
 
 /// Whether a disk has room for an output of a known size.
 pub(crate) enum Fit {
@@ -17,13 +18,13 @@ pub(crate) enum Fit {
 
 impl Target<'_> {
     pub fn is_disk_full(&self) -> bool {
-        // An output must leave some room, or it cannot be told from one that was cut off.
-        let needed = self
-            .settings
-            .sizes
-            .usual()
-            .saturating_add(disk::PROBE_SIZE as u64);
-        !disk::has_room(&self.path, needed)
+        !disk::has_room(&self.path, self.settings.sizes.usual())
+    }
+
+    /// Returns whether a failure on a full disk may go uncounted, which it may once for each output. The output itself
+    /// may be what fills the disk.
+    pub fn take_excuse(&self) -> bool {
+        lock(&self.settings.excused).insert(self.path.clone())
     }
 
     /// Waits while the output's disk is full.

@@ -4,8 +4,10 @@ use super::sharing::Sharing;
 use super::short_digest;
 use super::sizes::Sizes;
 use super::warning::Warning;
+use std::collections::HashSet;
 use std::ffi::OsString;
-use std::sync::Arc;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
 use std::time::UNIX_EPOCH;
 use wq_template::OutputTemplate;
 
@@ -25,6 +27,8 @@ pub struct OutputSettings {
     /// the output is only a destination, and no input file.
     pub(super) passes_name: bool,
     pub(super) sizes: Arc<Sizes>,
+    /// The outputs of which an attempt has not counted, because their disk was full.
+    pub(super) excused: Arc<Mutex<HashSet<PathBuf>>>,
     pub(super) sharing: Arc<Sharing>,
     /// When this process started, in nanoseconds since 1970.
     pub(super) started_at: i128,
@@ -43,6 +47,7 @@ impl OutputSettings {
             passes_name: template.has_placeholders_of(command),
             template,
             sizes: Arc::default(),
+            excused: Arc::default(),
             sharing: Arc::default(),
             started_at: UNIX_EPOCH
                 .elapsed()

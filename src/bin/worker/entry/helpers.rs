@@ -13,8 +13,6 @@ pub fn run_if_helper() -> Option<ExitCode> {
         Role::Agent => wq_ssh::serve_launcher(),
         Role::Daemon => helper::exec_as_daemon(&arguments),
         Role::Dependent => helper::exec_as_dependent(&arguments),
-        Role::Sync => helper::sync_file_system(&arguments),
-        Role::SyncWhenQuiet => helper::sync_file_system_when_quiet(&arguments),
         Role::Keeper => {
             wq_ssh::keep_connections();
             Ok(())

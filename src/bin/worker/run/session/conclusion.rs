@@ -44,8 +44,7 @@ impl Conclusion<'_> {
         let own_totals = self.sink.totals();
         let figures = self.figures(&stop, report);
 
-        // On a busy machine, the last sync of the file system follows when this function returns.
-        let (_last_sync, of_sink) = self.sink.close();
+        let of_sink = self.sink.close();
         let facts = self.gather_facts(origin, stop, figures, of_sink);
 
         let disposal = self.carry_out(ending::plan(&facts), report);

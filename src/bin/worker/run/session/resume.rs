@@ -135,7 +135,7 @@ fn is_in_directory(job: &Job, broker: &Broker) -> Result<bool, Fault> {
 
 /// Warns of what has happened to the job's directory, line and output since its last run.
 fn warn_about_changes(job: &Job, report: &Report) -> Result<(), Fault> {
-    power_cut::recover(job, report);
+    power_cut::warn(job, report);
     warn_about_changed_link(job, report);
     other_jobs::warn_if_superseded(job, report);
     destination::report_losses(job, job.read_ledger()?.totals(), report);
@@ -270,7 +270,7 @@ fn report_done(job: &Job, leftovers: Leftovers, broker: &Broker, report: &Report
 fn conclude_without_queue(job: &Job, broker: &Broker, report: &Report) -> Result<Fault, Fault> {
     let sink = LedgerSink::open_without_workers(job, report)?;
     sink.finish();
-    if let (_, Some(fault)) = sink.close() {
+    if let Some(fault) = sink.close() {
         return Ok(fault);
     }
 

@@ -17,8 +17,9 @@ use crate::run::job::store::Job;
 use crate::run::line::call::CallOptions;
 use crate::run::reporting::failures::Failures;
 use crate::run::reporting::joblog::JobLog;
+use std::time::{Duration, Instant};
 use wq_ledger::matching::Removed;
-use wq_ledger::{Entry, Journal, LastSync, Ledger, Totals};
+use wq_ledger::{Entry, Journal, Ledger, Totals};
 
 use crate::run::reporting::summary::{Earlier, Observed};
 use crossbeam_channel::{Receiver, Sender, unbounded};
@@ -27,13 +28,16 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use wq_base::output::{Report, Verbosity};
-use wq_base::{Fault, Kind, WhenInterrupted, interrupt_handle, lock};
+use wq_base::{Fault, Kind, WhenInterrupted, interrupt_handle, lock, sleep_until, spawn};
 use wq_files::transfer::InputCheck;
 use wq_sender::ListRecord;
 use wq_slots::sink::{
     Ending, Halt, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt,
     TaskOutcome, Waker, WantedFiles,
 };
+
+/// How long the last sync of a run may take before the user is told of it.
+const SLOW_SYNC: Duration = Duration::from_secs(3);
 
 /// Receives the task outcomes of a running job, prints their output, and stores them in the job's ledger file. The
 /// thread that sends the inputs has a clone.
@@ -350,21 +354,24 @@ impl LedgerSink {
         self.state().update(State::revoke_misplaced);
     }
 
-    /// Prints any remaining stderr, and syncs the stored outcomes to disk. Returns the sync that may still be due, and
-    /// the first error of this run, if any.
-    pub fn close(&self) -> (LastSync, Option<Fault>) {
+    /// Prints any remaining stderr, and syncs the results and the stored outcomes to disk. Returns the first error of this
+    /// run, if any.
+    pub fn close(&self) -> Option<Fault> {
         let state = &mut *self.state();
         state.print_remaining_errors();
 
-        let closed = state.journal.close(&state.ledger);
-        let earlier = state.fault.take();
-        match closed {
-            Ok(last_sync) => (last_sync, earlier),
-            Err(error) => {
-                let fault = earlier.unwrap_or_else(|| state.job.cannot_write(&error));
-                (LastSync::default(), Some(fault))
+        let (_until_closed, when_closed) = interrupt_handle();
+        let report = state.report.for_thread(Verbosity::Normal);
+        let _ = spawn("slow sync", move || {
+            if sleep_until(Instant::now() + SLOW_SYNC, &when_closed).is_ok() {
+                report.note("waiting until the results are on the disk");
             }
+        });
+
+        if let Err(error) = state.journal.close(&state.ledger) {
+            state.fault.get_or_insert(state.job.cannot_write(&error));
         }
+        state.fault.take()
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
