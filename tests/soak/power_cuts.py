@@ -2,9 +2,10 @@
 
 Rule 14: a call of `--resume` that exits with 0 leaves each input's file, its line in the appended stdout, and its line
 in the job log. The same line then runs nothing, even after a restart. The broker starts after every cut, and still has
-the tasks that it confirmed three seconds earlier.
+the tasks that it confirmed three seconds earlier. No call removes a byte from stdout, which is binary.
 """
 
+import itertools
 import os
 import shutil
 import subprocess
@@ -21,9 +22,10 @@ TASKS = 50
 # The commands that both kinds of boot have. The second half of the inputs waits for the last boot.
 PRELUDE = """
 job() {{
+    cat out 2> /dev/null | wc -c >> ../sizes
     worker run --resume -q job -j {slots} {order} --joblog log \\
         'case {{}} in *late) until [ -e ../last ]; do sleep 0.1; done ;; esac; sleep {nap}
-         seq 1000 > {{}}.file; echo {{}} >> ../started; echo {{}}' :::: ../list >> out
+         seq 1000 > {{}}.file; echo {{}} >> ../started; printf "%s\\n\\377" {{}}' :::: ../list >> out
 }}
 """
 
@@ -31,7 +33,7 @@ job() {{
 CUT_BOOT = """
 if {sends}; then
     AMQP_URL=$(worker broker) || exit
-    seq {tasks} | new_task --quiet -u "$AMQP_URL" -q tasks -f - && echo sent && sleep 3 &
+    seq {tasks} | new_task --quiet -u "$AMQP_URL" -q tasks {priority} -f - && echo sent && sleep 3 &
     sender=$!
 fi
 job & sleep {seconds}
@@ -61,6 +63,7 @@ class JobWithPowerCuts:
         self.prelude = PRELUDE.format(
             slots=self.random.choice("24"), order=self.random.choice(["", "-k"]), nap=self.random.choice([0, 0.02])
         )
+        self.priority = self.random.choice(["", "--max-priority 5", "--max-priority 5 --priority 3"])
         self.environment = ENVIRONMENT | {
             "HOME": str(self.folder),
             "XDG_STATE_HOME": str(self.folder / "disk/state"),
@@ -95,7 +98,8 @@ class JobWithPowerCuts:
         sends = self.random.choice(["true", "false"])
         seconds = self.random.uniform(1, 6 if sends == "true" else 14)
         early = self.random.choice(["nothing", "ledger", "out", "log"])
-        boot = self.boot(CUT_BOOT.format(sends=sends, tasks=TASKS, seconds=seconds, early=early))
+        script = CUT_BOOT.format(sends=sends, tasks=TASKS, priority=self.priority, seconds=seconds, early=early)
+        boot = self.boot(script)
         if boot.returncode or "error:" in boot.stderr:
             self.wrong(f"a boot has failed: {boot.stderr[-600:]}")
         return TASKS * boot.stdout.count("sent")
@@ -113,10 +117,17 @@ class JobWithPowerCuts:
         if self.boot("job").returncode or (self.folder / "started").read_text() != starts:
             self.wrong("a restart has undone a finished job")
 
+    def outputs(self, stdout):
+        """What each call has appended, without the incomplete output that a cut may leave at its end."""
+        sizes = [int(size) for size in (self.folder / "sizes").read_text().split()]
+        for start, end in itertools.pairwise([*sizes, len(stdout)]):
+            *whole, _ = stdout[start:end].split(b"\n\xff")
+            yield from (output.decode(errors="replace") for output in whole)
+
     def check_results(self, results):
         whole = "".join(f"{number}\n" for number in range(1, 1001))
         files = {path.stem for path in results.glob("*.file") if path.read_text() == whole}
-        printed = set((results / "out").read_text().splitlines())
+        printed = set(self.outputs((results / "out").read_bytes()))
         logged = {line.split()[-1] for line in (results / "log").read_text().splitlines()[1:]}
 
         for what, found in [("whole file", files), ("line in stdout", printed), ("line in the job log", logged)]:

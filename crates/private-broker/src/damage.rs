@@ -92,6 +92,14 @@ pub(super) fn sync_data(directory: &Path, since: SystemTime) {
     }
 }
 
+pub(super) fn describe_failed_sync(directory: &Path) -> String {
+    format!(
+        "the private broker has failed to sync its data, so a power cut may lose tasks; search {} for `cannot sync`, \
+         and restart the broker once the cause is fixed",
+        directory.join("log").display()
+    )
+}
+
 /// Errors are ignored, because the running broker may remove a file, and some file systems cannot sync a directory.
 pub(super) fn sync(path: &Path) {
     let _ = File::open(path).and_then(|file| file.sync_all());

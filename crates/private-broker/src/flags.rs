@@ -22,6 +22,8 @@ pub(super) enum Flag {
     DiskAlarm,
     /// The broker accepts no tasks, for lack of memory.
     MemoryAlarm,
+    /// The broker has failed to sync a file since it started.
+    SyncFailed,
 }
 
 impl Flag {

@@ -7,17 +7,32 @@ Halt = fun(Reason) ->
     erlang:halt(1, [{flush, false}])
 end.
 
-% The patterns are searched in the encoded message, in which an atom follows its length.
+Contains = fun
+    Search([First | Rest], Atom) -> Search(First, Atom) orelse Search(Rest, Atom);
+    Search(Term, Atom) when is_tuple(Term) -> Search(tuple_to_list(Term), Atom);
+    Search(Term, Atom) when is_map(Term) -> Search(maps:values(Term), Atom);
+    Search(Term, Atom) -> Term =:= Atom
+end.
+
+IsDiskFull = fun() ->
+    Written = file:write_file("probe", binary:copy(<<1>>, 3000000), [raw]),
+    file:delete("probe", [raw]),
+    lists:member(Written, [{error, enospc}, {error, edquot}])
+end.
+
+% Any text may come from a client, so only an atom or the disk itself is evidence.
 Check = fun(#{level := Level, msg := Message}, _) ->
-    Mentions = fun(Patterns) ->
-        logger:compare_levels(Level, error) =/= lt andalso binary:match(term_to_binary(Message), Patterns) =/= nomatch
+    HasText = fun(Text) ->
+        logger:compare_levels(Level, error) =/= lt andalso binary:match(term_to_binary(Message), Text) =/= nomatch
     end,
+    Mentions = fun(Atom) -> HasText(atom_to_binary(Atom)) andalso Contains(Message, Atom) end,
 
     % After a failed write, parts of the broker stay down even when the disk has room again, such as its list of users.
-    Mentions([<<6, "enospc">>, <<6, "edquot">>, <<"no space left on device">>]) andalso Halt("its disk was full"),
+    (Mentions(enospc) orelse Mentions(edquot) orelse (HasText(<<"no space left on device">>) andalso IsDiskFull())) andalso
+        Halt("its disk was full"),
 
     % The boot waits for ever for a helper process that has crashed on a damaged file.
-    Mentions([<<18, "worker_pool_worker">>]) andalso (catch rabbit_boot_state:get()) =:= booting andalso
+    Mentions(worker_pool_worker) andalso (catch rabbit_boot_state:get()) =:= booting andalso
         Halt("it cannot read a queue's files"),
     ignore
 end.

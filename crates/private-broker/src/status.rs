@@ -1,5 +1,7 @@
 //! `worker broker status`: describes the broker without starting it or changing any file.
 
+use crate::damage::describe_failed_sync;
+use crate::flags::Flag;
 use crate::machine::Location;
 use crate::state::{cannot_use, load};
 use serde_json::json;
@@ -47,6 +49,9 @@ pub(super) fn run(report: &mut Report) -> Result<ExitCode, Fault> {
     report.result()?;
 
     if is_running {
+        if Flag::SyncFailed.is_set(path) {
+            report.warn_always(&describe_failed_sync(path));
+        }
         return Ok(ExitCode::DONE);
     }
     report.note("`worker broker` starts it");

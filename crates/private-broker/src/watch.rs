@@ -1,6 +1,7 @@
 //! Looks after the private broker during `worker run`: restarts the broker if it dies, and explains its disk and memory
 //! alarms to the user.
 
+use crate::damage;
 use crate::directory::Directory;
 use crate::flags::Flag;
 use crate::{Lifetime, failure, resources};
@@ -27,7 +28,7 @@ const RESTART_DELAY: Duration = Duration::from_secs(2);
 /// How long a restarted broker must keep running for the restart to count as successful.
 const RECOVERY_TIME: Duration = Duration::from_secs(30);
 
-const ALARMS: [Flag; 2] = [Flag::DiskAlarm, Flag::MemoryAlarm];
+const ALARMS: [Flag; 3] = [Flag::DiskAlarm, Flag::MemoryAlarm, Flag::SyncFailed];
 
 /// Why the broker will not be started again during this `worker run`.
 #[derive(Debug)]
@@ -115,6 +116,7 @@ impl Alarms {
         if self.explained != Some(alarm) {
             report.warn_always(&match alarm {
                 Flag::DiskAlarm => resources::describe_disk_alarm(directory),
+                Flag::SyncFailed => damage::describe_failed_sync(directory),
                 _ => resources::describe_memory_alarm(),
             });
         }

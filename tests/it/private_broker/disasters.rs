@@ -10,7 +10,6 @@ const JOB: &str = "job() {
 }
 await() { until [ $(cat $2 2> /dev/null | wc -l) -ge $1 ]; do sleep 0.01; done; }
 results() { echo $(cat *.file | wc -l) $(sort -u out | wc -l) $(cut -f 1 log | sort -u | wc -l); }
-await_last_sync() { while grep -qs 'internal-syn[c]' /proc/[0-9]*/cmdline; do sleep 0.01; done; }
 ";
 
 /// Lets the kernel report 2 GB of unsynced data, as it does beside a program that writes without pause.
@@ -23,7 +22,7 @@ const LATE_TIMER: &str = r#"start_with_late_timer() {
     worker broker > /dev/null & local starting=$!
     until timers=$(ls state/*/broker/*/timers.erl 2> /dev/null) && [ -s $timers ]; do sleep 0.01; done
     sed -i "/^% $1/i fun Wait() -> timer:sleep(1), $2 orelse Wait() end()." $timers
-    local outcome='if is_map(Outcome) -> "synced"; is_tuple(Outcome) -> "failed"; true -> "idle" end'
+    local outcome='if Outcome =:= [] -> "synced"; Outcome =:= false -> "idle"; true -> "failed" end'
     sed -i "/^ *Outcome = /a file:make_dir(\"$PWD/../round-\" ++ $outcome)," $timers
     wait $starting && grep -q '^fun Wait' $timers && grep -q '^file:make_dir' $timers
 }
@@ -67,9 +66,11 @@ fn after_a_power_cut_only_inputs_whose_results_are_on_the_disk_count_as_done() {
     }
     let owner = Owner::new();
 
-    // The kernel has written the ledger, and the end of stdout is torn. The broker has only just been created.
-    let torn = r"printf '4\0\0' >> out; sync out state/*/broker/*/jobs/*/ledger";
-    boot(&owner, &format!("job & await 40 out; {torn}"));
+    // The kernel has written the ledger. The broker has only just been created.
+    boot(
+        &owner,
+        "job & await 40 out; sync out state/*/broker/*/jobs/*/ledger",
+    );
 
     // This run gets a checkpoint, which covers every input that can run.
     let checkpoint =
@@ -85,7 +86,7 @@ fn after_a_power_cut_only_inputs_whose_results_are_on_the_disk_count_as_done() {
     second.says("the machine has restarted").says("twice");
 
     let before = starts(&owner);
-    let third = boot(&owner, "touch ../go; job && results; await_last_sync");
+    let third = boot(&owner, "touch ../go; job && results");
     assert_eq!(
         (third.stdout.as_str(), starts(&owner)),
         (WHOLE, before + 10)
@@ -101,63 +102,37 @@ fn after_a_power_cut_only_inputs_whose_results_are_on_the_disk_count_as_done() {
 
 #[test]
 #[ignore = "needs root"]
-fn on_a_busy_machine_syncs_are_put_off_but_the_last_one_comes() {
+fn a_restart_removes_nothing_from_the_file_of_stdout() {
     if !env::may_cut_power() {
         return;
     }
     let owner = Owner::new();
-
-    // An earlier sync was slow. This job is long enough for a checkpoint on a quiet machine.
-    let slow = "worker broker; touch state/work-queue/slow-sync-$(stat -c %d .)";
-    let put_off = "seq 1000 > other; worker run sleep ::: 0 3; worker run true ::: 1; worker run true ::: 2; sleep 0.5
-        grep -ls 'sync-when-quie[t]' /proc/[0-9]*/cmdline | wc -l";
-    let first = boot(
+    boot(
         &owner,
-        &format!("{BUSY_DISK}; {{ {slow}; }} > /dev/null; {put_off}"),
-    );
-    assert!(
-        ["0\n", "1\n"].contains(&first.stdout.as_str()),
-        "several helpers wait for the same sync: {first}"
+        r"job & await 40 out; printf 'no line\0' >> out; sync out state/*/broker/*/jobs/*/ledger; cp out ../before",
     );
 
-    // The machine falls quiet after the call.
-    let quiet = "touch ../go; job; : > ../meminfo; await_last_sync";
-    let second = boot(
-        &owner,
-        &format!("cat other | wc -l; {BUSY_DISK}; {slow}; {quiet}"),
-    );
-    assert!(
-        second.stdout.starts_with("0\n"),
-        "another program's file was synced: {second}"
-    );
-
-    // No sync was slow, and the command writes to a page that is already dirty.
-    let append = r"append() { worker run --resume -q append 'echo {} >> lines' ::: 1 2; }";
-    let at_once =
-        "results; rm -f state/work-queue/slow-sync-*; echo 0 > lines; append; await_last_sync";
-    let third = boot(&owner, &format!("{append}; {BUSY_DISK}; {at_once}"));
-    assert_eq!((third.stdout.as_str(), starts(&owner)), (WHOLE, 50));
-
-    let fourth = boot(&owner, &format!("{append}; append && sort lines"));
-    assert_eq!(fourth.stdout, "0\n1\n2\n");
+    boot(&owner, "touch ../go; job && cmp -n 119 out ../before")
+        .says("its first 119 bytes may end in an incomplete output");
 }
 
 #[test]
 #[ignore = "needs root"]
-fn a_call_gets_its_last_sync_from_the_helper_of_an_earlier_call() {
+fn a_busy_machine_is_left_to_sync_its_file_system_and_repeats_no_finished_job() {
     if !env::may_cut_power() {
         return;
     }
     let owner = Owner::new();
 
-    // When the machine falls quiet, the earlier call's directory is gone, and its half minute is over.
-    let script = "worker broker; marker=state/work-queue/slow-sync-$(stat -c %d .); touch $marker
-        mkdir scratch; (cd scratch; worker run true ::: 1); rmdir scratch
-        sleep 15; touch ../go; job || exit
-        flock $marker true; : > ../meminfo; await_last_sync";
-    boot(&owner, &format!("{BUSY_DISK}; {script}"));
+    // This job is long enough for a checkpoint on a quiet machine.
+    let job = "worker run --resume 'sleep {}; echo {} >> ../ran' ::: 0 3";
+    boot(
+        &owner,
+        &format!("{BUSY_DISK}; worker broker; seq 1000 > other; {job}"),
+    );
 
-    assert_eq!(boot(&owner, "results").stdout, WHOLE);
+    let second = boot(&owner, &format!("cat other | wc -l; {job}"));
+    assert_eq!((second.stdout.as_str(), starts(&owner)), ("0\n", 2));
 }
 
 #[test]
@@ -202,15 +177,22 @@ fn output_files_and_the_brokers_tasks_survive_a_power_cut() {
         seq 20 | new_task -q dead -f - && worker -q dead --retries 0 --max-tasks 20 -- false > /dev/null 2>&1
         seq 20 | new_task -q delayed --delay 1h -f -
         { seq 1000; head -c 99999 /dev/zero | tr '\\0' x; } | new_task -q waiting -f -
+        seq 300 | new_task -q ranked --max-priority 5 --priority 3 -f -
         sleep 3
         worker run --output {}.file 'seq 1000 > {out}; : {}' ::: $(seq 20)";
     boot(&owner, send);
 
     let count = "export AMQP_URL=$(worker broker); cat *.file | wc -l
-        for queue in dead waiting; do worker --status -q $queue; done
+        for queue in dead waiting ranked; do worker --status -q $queue; done
         timeout 3 worker wait -q delayed; echo $?";
     let counted = boot(&owner, count).stdout;
-    for expected in ["20000\n", "dead 20\n", "ready 1001,", "\n124\n"] {
+    for expected in [
+        "20000\n",
+        "dead 20\n",
+        "ready 1001,",
+        "ready 300,",
+        "\n124\n",
+    ] {
         assert!(counted.contains(expected), "{counted}");
     }
 }
@@ -323,4 +305,21 @@ fn a_run_and_its_broker_come_through_a_full_disk() {
         .says("/disk is full")
         .says("2 done");
     assert_eq!(ended.stdout, "74\n");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_clients_text_halts_no_broker_and_a_failed_sync_is_reported() {
+    let script = r#"trap 'worker broker stop' EXIT; export AMQP_URL=$(worker broker)
+        for name in enospc 'no space left on device'; do timeout 20 worker --status -q "$name"; echo $?; done
+
+        # A link to itself cannot be opened.
+        ln -s loop $(echo disk/state/*/broker/*/data)/loop; new_task --quiet task
+        until worker broker status 2>&1 | grep -q 'failed to sync'; do sleep 0.2; done
+        worker run sleep ::: 2"#;
+
+    let ended = run_as(&Owner::new(), &["bash", "-c", script])
+        .expect(0)
+        .says("failed to sync");
+    assert_eq!(ended.stdout, "73\n73\n");
 }
