@@ -206,3 +206,23 @@ fn the_options_need_output() {
         ended.expect(2).says("only with --output");
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn an_edited_output_is_judged_by_its_time_and_its_copies_are_counted() {
+    let user = User::new();
+    user.bash(&format!("echo 1 > a; {COPY}")).expect(0);
+    let night = || {
+        user.bash(&format!(
+            "echo footer >> a.out; touch -d -1day a.out; {COPY}"
+        ))
+        .expect(0)
+    };
+
+    assert!(!night().says("is kept in").stderr.contains("copies"));
+    night().says("2 copies").says("{out} inside the command");
+    assert_eq!(
+        stdout(&user, "cat a.out .wq-*/*/a.out"),
+        "1\n1\nfooter\n1\nfooter\n"
+    );
+}

@@ -43,9 +43,21 @@ impl Replacement<'_> {
         }
 
         Ok(progress.kept.map(|(directory, file)| Warning::SetAside {
+            copies: self.count_kept_copies(&file),
             file,
             directory: leftovers::as_typed(&directory, self.target),
         }))
+    }
+
+    fn count_kept_copies(&self, file: &Path) -> usize {
+        let name = file.file_name().unwrap_or_default();
+        let has_copy = |directory: &PathBuf| {
+            Mark::of(directory) == Some(Mark::Kept(0)) && directory.join(name).exists()
+        };
+        staging::list(&self.target.path)
+            .into_iter()
+            .filter(has_copy)
+            .count()
     }
 
     fn move_files(&self, progress: &mut Progress) -> io::Result<()> {

@@ -26,15 +26,6 @@ pub(super) enum Inputs {
     Changed,
 }
 
-/// What has happened to an output since it was stamped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Condition {
-    Unchanged,
-    /// Only its time differs, although that may hide an edit.
-    Touched,
-    Edited,
-}
-
 /// What the stamp of an output says.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Origin {
@@ -42,14 +33,8 @@ pub(super) struct Origin {
     pub is_same_command: bool,
     /// Whether something that the input named was lost while the command ran.
     pub has_consumed: bool,
-    pub condition: Condition,
-}
-
-impl Origin {
-    /// Whether the output is still what the command has made.
-    pub(super) fn is_intact(self) -> bool {
-        self.condition == Condition::Unchanged
-    }
+    /// Whether the output still has the size and the time that the command has given it.
+    pub is_intact: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -110,9 +95,7 @@ pub(super) fn judge(facts: Facts) -> Decision {
 /// Without `--force`, only a stale file is made again. A directory may hold the user's later work.
 fn judge_without_force(facts: Facts) -> Decision {
     // As under make, `touch` decides whether an output is up to date.
-    let origin = facts
-        .origin
-        .filter(|origin| origin.condition != Condition::Touched);
+    let origin = facts.origin.filter(|origin| origin.is_intact);
     let is_stale = match origin {
         Some(origin) => origin.inputs == Inputs::Changed,
         None => facts.is_older_than_input,
@@ -136,7 +119,7 @@ fn protect_input(facts: Facts) -> Option<Skip> {
     if !facts.is_input {
         return None;
     }
-    let Some(origin) = facts.origin.filter(|origin| origin.is_intact()) else {
+    let Some(origin) = facts.origin.filter(|origin| origin.is_intact) else {
         return Some(Skip::InPlace);
     };
 
@@ -161,7 +144,7 @@ pub(super) fn fate_of_old_output(facts: Facts) -> Fate {
         (Found::Nothing | Found::EmptyFile | Found::EmptyDirectory, _) => false,
         (found, None) => found.is_directory(),
         (_, Some(origin)) if facts.is_forced => origin.inputs == Inputs::Fewer,
-        (_, Some(origin)) => origin.has_consumed || !origin.is_intact(),
+        (_, Some(origin)) => origin.has_consumed || !origin.is_intact,
     };
 
     if may_be_only_copy {

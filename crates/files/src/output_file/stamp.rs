@@ -1,7 +1,7 @@
 //! The extended attribute in which a file remembers what it was made from. docs/formats.md describes its text.
 
 use super::file_info::{FileInfo, Version};
-use super::rules::{Condition, Inputs};
+use super::rules::Inputs;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use rustix::fs::{XattrFlags, lgetxattr, lsetxattr};
 use rustix::io::Errno;
@@ -88,16 +88,10 @@ impl Stamp {
         }
     }
 
-    /// Returns what has happened to the stamped output, which `file` describes. The size and time of a directory say
-    /// little about its content, so a directory counts as unchanged.
-    pub(super) fn condition_of(&self, file: &FileInfo) -> Condition {
-        if file.is_directory() || self.own.matches(file.version) {
-            Condition::Unchanged
-        } else if self.own.size == file.version.size {
-            Condition::Touched
-        } else {
-            Condition::Edited
-        }
+    /// Whether the stamped output, which `file` describes, is unchanged. The size and time of a directory say little
+    /// about its content, so a directory counts as unchanged.
+    pub(super) fn is_intact(&self, file: &FileInfo) -> bool {
+        file.is_directory() || self.own.matches(file.version)
     }
 
     /// Compares the `current` input files with the stamped ones. The stamp has no names, so the files are matched by

@@ -1,7 +1,7 @@
 //! The `--output` file of an input, and the facts that decide whether that file is made.
 
 use super::file_info::{FileInfo, Version, is_older};
-use super::rules::{self, Condition, Decision, Facts, Found, Origin};
+use super::rules::{self, Decision, Facts, Found, Origin};
 use super::settings::OutputSettings;
 use super::stamp::{CONSUMED, Role, Stamp};
 use super::{parent, shown, tree};
@@ -219,7 +219,7 @@ impl<'a> Target<'a> {
             inputs: stamp.compare(&survey.input_versions()),
             is_same_command: stamp.maker == self.settings.command_digest,
             has_consumed: stamp.inputs.last() == Some(&CONSUMED),
-            condition: stamp.condition_of(output),
+            is_intact: stamp.is_intact(output),
         })
     }
 
@@ -263,8 +263,7 @@ pub enum Owner {
 /// Returns to whom the file at `path` belongs, or `None` if it does not exist.
 pub fn owner_of(path: &Path) -> Option<Owner> {
     let file = FileInfo::of(path)?;
-    let stamp = Stamp::read(path, Role::Output)
-        .filter(|stamp| stamp.condition_of(&file) == Condition::Unchanged);
+    let stamp = Stamp::read(path, Role::Output).filter(|stamp| stamp.is_intact(&file));
 
     Some(match stamp {
         None => Owner::User,

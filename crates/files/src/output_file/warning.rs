@@ -34,6 +34,8 @@ pub enum Warning {
     SetAside {
         file: PathBuf,
         directory: PathBuf,
+        /// How many copies of `file` have been set aside, including this copy.
+        copies: usize,
     },
 }
 
@@ -119,12 +121,26 @@ impl fmt::Display for Warning {
                  directory before you delete it",
                 shown(directory)
             ),
-            Self::SetAside { file, directory } => write!(
-                f,
-                "the old `{}` may be the only copy of its content, so it is kept in `{}`",
-                shown(file),
-                shown(directory)
-            ),
+            Self::SetAside {
+                file,
+                directory,
+                copies,
+            } => {
+                write!(
+                    f,
+                    "the old `{}` may be the only copy of its content, so it is kept in `{}`",
+                    shown(file),
+                    shown(directory)
+                )?;
+                if *copies > 1 {
+                    write!(
+                        f,
+                        "; {copies} copies are now kept; if a script edits or touches the output, make that edit on \
+                         {{out}} inside the command"
+                    )?;
+                }
+                Ok(())
+            }
         }
     }
 }

@@ -5,7 +5,7 @@ mod commit;
 use super::inventory::Inventory;
 use super::leftovers::{self, Leftovers, Obstacle};
 use super::mark::Mark;
-use super::rules::{self, Decision, Facts, Fate, Found, Loss, Origin, Remains, Skip};
+use super::rules::{self, Decision, Facts, Fate, Found, Loss, Remains, Skip};
 use super::staging::{self, Staging};
 use super::target::{Survey, Target};
 use super::warning::Warning;
@@ -298,7 +298,7 @@ impl<'a> Attempt<'a> {
         let time = leftovers::modified(output).filter(|time| Some(*time) != self.found_time)?;
 
         let origin = self.target.facts(&self.target.survey()).origin;
-        let is_committed = origin.is_some_and(Origin::is_intact);
+        let is_committed = origin.is_some_and(|origin| origin.is_intact);
         if is_committed || tree::is_empty(output) {
             return None;
         }

@@ -1,5 +1,5 @@
 use crate::output_file::rules::{
-    Condition, Decision, Facts, Fate, Found, Inputs, Loss, Origin, Remains, Skip, fate_of_attempt,
+    Decision, Facts, Fate, Found, Inputs, Loss, Origin, Remains, Skip, fate_of_attempt,
     fate_of_old_output, judge,
 };
 
@@ -18,11 +18,6 @@ fn facts(words: &str) -> Facts {
         ("changed", Inputs::Changed),
     ];
     let inputs = inputs.into_iter().find(|(word, _)| has(word));
-    let conditions = [
-        ("touched", Condition::Touched),
-        ("edited", Condition::Edited),
-    ];
-    let condition = conditions.into_iter().find(|(word, _)| has(word));
 
     Facts {
         found: found.unwrap_or(Found::Nothing),
@@ -30,7 +25,7 @@ fn facts(words: &str) -> Facts {
             inputs,
             is_same_command: !has("other-command"),
             has_consumed: has("consumed"),
-            condition: condition.map_or(Condition::Unchanged, |(_, condition)| condition),
+            is_intact: !has("edited"),
         }),
         is_older_than_input: has("older"),
         is_input: has("listed"),
@@ -58,11 +53,9 @@ fn an_output_is_made_exactly_if_its_inputs_have_changed() {
             Decision::Skip(Skip::OtherCommand),
         ),
         ("file changed other-command", Decision::Make),
-        ("file changed edited", Decision::Make),
-        ("file same edited older", up_to_date),
-        // Without a stamp, or after `touch`, the times decide.
-        ("file changed touched", up_to_date),
-        ("file same touched older", Decision::Make),
+        // Without a stamp, or after an edit or `touch`, the times decide.
+        ("file changed edited", up_to_date),
+        ("file same edited older", Decision::Make),
         ("file", up_to_date),
         ("file older", Decision::Make),
         // A directory is never replaced by itself.
@@ -101,7 +94,7 @@ fn an_old_output_is_set_aside_only_if_it_may_be_the_only_copy() {
         ("file older", Fate::Delete),
         ("file changed consumed", Fate::SetAside),
         ("file changed edited", Fate::SetAside),
-        ("file changed touched older", Fate::SetAside),
+        ("file changed edited older", Fate::SetAside),
         ("marker changed consumed", Fate::Delete),
         ("force file", Fate::Delete),
         ("force file changed consumed", Fate::Delete),
