@@ -73,3 +73,41 @@ fn a_job_whose_files_are_not_all_of_its_state_is_not_replaced() {
         user.bash(&line(&name, "--output {}.out")).expect(73);
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn the_failed_delayed_and_waiting_inputs_of_a_replaced_job_are_saved() {
+    let user = User::new();
+    let name = env::unique("nightly");
+    let job = format!(
+        "worker run -q {name} -j 1 --backoff 1h --fatal-exit 3 --max-tasks 3 --output {{}}.out 'touch {{out}}; exit {{}}'"
+    );
+    user.bash(&format!("{job} ::: 0 3 1 2")).expect(75);
+
+    let second = user
+        .bash(&format!("{job} ::: 00"))
+        .expect(0)
+        .says("3 unfinished inputs");
+    let path = second
+        .stderr
+        .split_whitespace()
+        .find(|word| word.contains("/unfinished/"));
+    assert_eq!(user.read(path.unwrap()), "3\n1\n2\n");
+}
+
+#[test]
+#[ignore = "slow"]
+fn an_empty_list_and_a_pause_leave_the_job_alone() {
+    let user = User::new();
+    let name = env::unique("nightly");
+    let same = line(&name, "--output {}.out");
+    user.bash(&same).expect(1);
+
+    user.bash(&format!("true | {}", same.replace("::: good bad", "")))
+        .expect(0);
+    user.worker(&format!("pause --job {name}")).expect(0);
+    user.bash(&same).expect(73).says("is paused");
+
+    user.worker(&format!("resume --job {name}")).expect(0);
+    user.bash(&same).expect(1).says("1 unfinished input");
+}

@@ -4,7 +4,7 @@ use super::delays::DelayFinder;
 use super::presence::Scope;
 use wq_amqp::Connection;
 use wq_base::Fault;
-use wq_queue::queues::{QueueName, inspect_briefly, inspect_work_queue};
+use wq_queue::queues::{Auxiliary, QueueName, inspect_briefly, inspect_work_queue};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Leftovers {
@@ -34,6 +34,19 @@ impl Leftovers {
             dead: dead.unwrap_or_default().ready.into(),
             consumers: counts.consumers,
         }))
+    }
+
+    /// Returns the names of the queues that [`Self::count`] counts, in the same order.
+    pub fn queues(connection: &mut Connection, work: &QueueName) -> Result<Vec<String>, Fault> {
+        let delays = DelayFinder::new(work, &[]).search_in(connection, Scope::Listed)?;
+
+        let mut names: Vec<_> = delays
+            .found
+            .into_keys()
+            .map(|delay| Auxiliary::Delay(delay).name(work))
+            .collect();
+        names.extend([work, &work.dead_letters()].map(|queue| queue.as_str().to_owned()));
+        Ok(names)
     }
 
     /// Whether no task is waiting or delayed, and no worker may be running one.

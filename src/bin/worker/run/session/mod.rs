@@ -24,6 +24,7 @@ mod sending;
 mod signals;
 mod sink;
 pub(super) mod start;
+mod unfinished_inputs;
 mod workers;
 
 use super::job::broker::{Broker, admin_config, with_connection};

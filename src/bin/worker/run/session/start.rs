@@ -1,7 +1,7 @@
 //! Starts a new job.
 
-use super::feed::{Feed, OpenList};
-use super::name_reuse::free_name;
+use super::feed::{Content, Feed, OpenList};
+use super::name_reuse::{free_name, is_repeat};
 use super::review::{Changes, Repeats, Review};
 use super::signals::Signals;
 use super::{Origin, Session};
@@ -126,6 +126,8 @@ impl NewJob<'_> {
         self.record.joblog = joblog.map(joblog::checked).transpose()?;
 
         let broker = self.choose_broker(request, common, report)?;
+        self.spare_old_job_if_empty(&broker, report)?;
+
         let signals = Signals::install()?;
         let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
 
@@ -149,6 +151,23 @@ impl NewJob<'_> {
             || session.run(Origin::New, Some(self.feed), report),
         );
         code
+    }
+
+    /// Gives up the job's name if the job would replace another job, but has no input. This may block on a pipe, so it
+    /// must precede the signal handlers.
+    fn spare_old_job_if_empty(&mut self, broker: &Broker, report: &Report) -> Result<(), Fault> {
+        let Some(name) = self.name else {
+            return Ok(());
+        };
+
+        let no_outcomes = Ledger::new(Order::AsFinished);
+        if is_repeat(name, &self.record, broker)?
+            && self.feed.read_ahead(&no_outcomes, report)? == Content::Empty
+        {
+            self.name = None;
+            self.record.is_anonymous = true;
+        }
+        Ok(())
     }
 
     fn choose_broker(

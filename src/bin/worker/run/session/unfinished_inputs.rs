@@ -1,0 +1,128 @@
+//! Saves the inputs that a job has left in its queues, before a new job replaces it. They may have come from a pipe.
+
+use crate::run::job::store::Job;
+use crossbeam_channel::never;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+use wq_amqp::{Channel, Connection, ConsumeOptions, ConsumerEvent};
+use wq_base::output::Report;
+use wq_base::{Fault, Kind, counted, replace_file, state_home};
+use wq_observer::observe::Leftovers;
+use wq_queue::queues::inspect;
+use wq_queue::task::Task;
+
+/// How many tasks one consumer examines. A quorum queue gives a consumer no more than 2,000.
+const TASKS_PER_CONSUMER: u16 = 2000;
+
+/// A queue that delivers nothing for this long is counted again.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The inputs by their positions.
+#[derive(Default)]
+pub struct UnfinishedInputs(BTreeMap<u64, Vec<u8>>);
+
+impl UnfinishedInputs {
+    /// Reads the tasks of `job`, which stay in their queues. Returns `None` unless all come from the job's own list.
+    pub fn read(job: &Job, connection: &mut Connection) -> Result<Option<Self>, Fault> {
+        let mut inputs = Self::default();
+        let channel = connection.channel()?;
+
+        for queue in Leftovers::queues(connection, &job.name)? {
+            if !inputs.read_queue(job, &queue, &channel, connection)? {
+                return Ok(None);
+            }
+        }
+        Ok(Some(inputs))
+    }
+
+    /// Returns whether `queue` has been read to its end, and has only tasks from the list of `job`.
+    fn read_queue(
+        &mut self,
+        job: &Job,
+        queue: &str,
+        channel: &Channel,
+        connection: &mut Connection,
+    ) -> Result<bool, Fault> {
+        let batches = job.record.batches();
+        let count = |connection: &mut Connection| -> Result<u32, Fault> {
+            Ok(inspect(connection, queue)?.unwrap_or_default().ready)
+        };
+
+        let mut left = count(connection)?;
+        while left > 0 {
+            let prefetch = u16::try_from(left)
+                .unwrap_or(u16::MAX)
+                .min(TASKS_PER_CONSUMER);
+            let mut consumer =
+                channel.consume(connection, queue, ConsumeOptions::new(prefetch.into()))?;
+
+            for _ in 0..prefetch {
+                let ConsumerEvent::Delivery(delivery) =
+                    consumer.wait::<()>(&never(), DELIVERY_TIMEOUT)
+                else {
+                    // A retry may have become due since the count.
+                    return Ok(consumer.cancel()?.is_empty() && count(connection)? == 0);
+                };
+
+                let task = Task::from(delivery);
+                let Some(position) = batches.position_in_any_list(&task) else {
+                    return Ok(false);
+                };
+                self.0.insert(position, task.body.to_vec());
+            }
+
+            consumer.cancel()?;
+            left -= u32::from(prefetch);
+        }
+        Ok(true)
+    }
+
+    /// Writes the inputs, if there are any, to a file that outlasts `job`, and names that file in a warning.
+    pub fn save(&self, job: &Job, report: &Report) -> Result<(), Fault> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+
+        let has_newline = self.0.values().any(|input| input.contains(&b'\n'));
+        let (terminator, format) = if has_newline {
+            (b'\0', ", for -0,")
+        } else {
+            (b'\n', "")
+        };
+        let mut list = Vec::new();
+        for input in self.0.values() {
+            list.extend(input);
+            list.push(terminator);
+        }
+
+        let name = &job.name;
+        let directory = state_home()?.join("unfinished");
+        let path = directory.join(&job.record.batch);
+        write_durably(&directory, &path, &list).map_err(|error| {
+            let text = format!(
+                "cannot save the unfinished inputs of job {name} in {}: {error}",
+                path.display()
+            );
+            Fault::new(Kind::InputOutput, text)
+        })?;
+
+        report.warn_always(&format!(
+            "replacing job {name}, which has {}; only the new list runs, and what was unfinished is saved{format} in {}",
+            counted(self.0.len() as u64, "unfinished input"),
+            path.display()
+        ));
+        Ok(())
+    }
+}
+
+fn write_durably(directory: &Path, path: &Path, content: &[u8]) -> io::Result<()> {
+    fs::create_dir_all(directory)?;
+    replace_file(path, content)?;
+
+    // The error is ignored, because some file systems cannot sync a directory.
+    let _ = File::open(directory).and_then(|directory| directory.sync_all());
+    Ok(())
+}
