@@ -26,8 +26,6 @@ pub(crate) struct BatchHistory {
     writer: Writer,
     batch: Batch,
     index: IndexWriter,
-    /// The number of tasks that had been sent when the pipe was last found drained.
-    sent_when_drained: u64,
     /// The sender's name, as `HOST:PID`.
     name: String,
     /// Whether the final history record, which states that the whole list was sent, has been passed to the writer.
@@ -77,7 +75,6 @@ impl BatchHistory {
             writer,
             batch,
             index: IndexWriter::new(connector, queue),
-            sent_when_drained: 0,
             name: format!("{host}:{}", process::id()),
             is_finished: false,
             was_signalled,
@@ -121,7 +118,7 @@ impl BatchHistory {
         input: &Pending,
         now: Instant,
     ) -> Option<Instant> {
-        input.pipe().filter(|_| !input.is_read())?;
+        let pipe = input.pipe().filter(|_| !input.is_read())?;
 
         let is_confirmed = counts.sent == counts.confirmed + counts.failed;
         let drained_ms = input.drained_ms();
@@ -129,8 +126,8 @@ impl BatchHistory {
             self.batch.drained_ms = drained_ms;
             self.writer.set_batch(self.batch.clone());
 
-            // `worker wait` probably began just after the latest task, so it need not wait for the next regular record.
-            if std::mem::replace(&mut self.sent_when_drained, counts.sent) != counts.sent {
+            // The next regular record may be seconds away.
+            if pipe.has_barrier() {
                 self.writer.wake();
             }
         }

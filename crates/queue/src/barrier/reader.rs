@@ -6,7 +6,7 @@ use rustix::io::Errno;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use wq_base::{lock, milliseconds, now_ms};
@@ -37,6 +37,7 @@ pub struct PipeWatch {
     /// The name that identifies the pipe in the history.
     pub name: String,
     drained_ms: AtomicU64,
+    has_barrier: AtomicBool,
     /// The file whose lock shows that the sender is still starting.
     start_lock: Mutex<Option<File>>,
 }
@@ -46,6 +47,7 @@ impl PipeWatch {
         Arc::new(Self {
             name,
             drained_ms: AtomicU64::new(0),
+            has_barrier: AtomicBool::new(false),
             start_lock: Mutex::default(),
         })
     }
@@ -58,6 +60,11 @@ impl PipeWatch {
 
     pub fn take_start_lock(&self) -> Option<File> {
         lock(&self.start_lock).take()
+    }
+
+    /// Whether a barrier was waiting when the pipe was last found drained.
+    pub fn has_barrier(&self) -> bool {
+        self.has_barrier.load(Ordering::SeqCst)
     }
 
     /// Returns a time, in milliseconds since 1970, up to which the reader has passed on all that was written to the pipe.
@@ -112,6 +119,9 @@ impl PipeReader {
             return Err(io::Error::new(io::ErrorKind::Interrupted, Barrier));
         }
 
+        self.watch
+            .has_barrier
+            .store(self.has_reported_barrier, Ordering::SeqCst);
         self.watch.drained_ms.store(empty_ms, Ordering::SeqCst);
         self.empty_ms = None;
         self.has_reported_barrier = false;

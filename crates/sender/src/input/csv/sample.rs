@@ -6,11 +6,11 @@ use std::io::{self, Read};
 use wq_queue::barrier::is_barrier;
 
 /// Reads `input` into `buffer`, and returns the first `count` lines. The result does not depend on
-/// how many bytes each read returns. A barrier in a pipe ends the sample early, if more than `header_lines` precede it.
+/// how many bytes each read returns. A barrier in a pipe ends the sample early, if `may_end` accepts the lines so far.
 pub(super) fn read_lines<'a>(
     input: &mut impl Read,
     count: u64,
-    header_lines: u64,
+    mut may_end: impl FnMut(&[u8], u64) -> bool,
     buffer: &'a mut Vec<u8>,
 ) -> io::Result<&'a [u8]> {
     let mut lines = 0;
@@ -20,7 +20,7 @@ pub(super) fn read_lines<'a>(
         let size = match input.read(&mut block) {
             Ok(0) => break,
             Ok(size) => size,
-            Err(error) if is_barrier(&error) && lines > header_lines => {
+            Err(error) if is_barrier(&error) && may_end(&buffer[..complete_len], lines) => {
                 return Ok(&buffer[..complete_len]);
             }
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
