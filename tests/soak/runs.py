@@ -177,7 +177,7 @@ class Run:
             self.wrong(f"exit code 0, but these have not succeeded: {sorted(missing)[:3]}")
         if self.transfer:
             self.transfer.check_end()
-        if not (self.transfer and self.transfer.may_skip):
+        if not (self.transfer and self.transfer.may_skip and self.figures["run_calls"] > 1):
             self.check_printed()
         self.figures.update(runs_succeeded=1)
 

@@ -48,7 +48,7 @@ class Transfer:
         self.run, self.kind, self.folder = run, kind, run.folder
         self.random = run.soak.chance(f"{run.name} transfer")
         self.has_output = kind != "stdout"
-        # An input prints nothing if a fault has come between the commit of its output and its outcome.
+        # An input prints nothing if its call has ended between the commit of its output and its outcome.
         self.may_skip = kind == "output"
 
         sizes = self.random.sample(LARGE_SIZES + [SMALL_SIZE] * len(run.inputs), len(run.inputs))

@@ -12,6 +12,7 @@ use crate::{CannotRun, DeliveredTask, ExitStatus, Outcome, output_file, transfer
 use crossbeam_channel::Receiver;
 use memchr::memmem;
 use rustix::event::PollFlags;
+use rustix::process::test_kill_process_group;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use wq_base::{Fault, Kind};
@@ -179,8 +180,10 @@ fn run(
     // an exit from counting as a success.
     slot.allow_stop_signal_to_arrive(&child, started.elapsed());
     let status = child.reap(slot.control());
+    let group = child.pid();
     read_late_output(slot, child, buffer, &mut capture);
     let mut run = capture.finish(deadline.timed_out().unwrap_or(status));
+    run.has_left_processes = command.transfer().is_some() && test_kill_process_group(group).is_ok();
 
     // Treat the exit codes of `--ok-exit` as success, unless the command's terminal has been closed. In that case the
     // exit code may only mean that the command could not write its output.

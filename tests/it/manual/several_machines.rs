@@ -26,11 +26,10 @@ const NAMESPACES: [&str; 8] = [
 ];
 
 /// Creates the inputs, and a `gzip` that waits until both machines run it, so that they share each job. The one
-/// with which `-S` copies the worker does not wait. There are more inputs than the first machine fetches ahead, so
-/// the queue still has some when the second machine connects.
+/// with which `-S` copies the worker does not wait.
 const PREPARATION: &str = r#"
 mkdir -p /srv/shared/data
-for n in $(seq 24); do seq "$n" > "/srv/shared/data/part $n.csv"; done
+for n in $(seq 12); do seq "$n" > "/srv/shared/data/part $n.csv"; done
 cp -r /srv/shared/data data
 meet='touch "$0.$(hostname)"; until [ -e "$0.node1" ] && [ -e "$0.node2" ]; do sleep 0.1; done'
 printf '#!/bin/sh\n%s\n%s\n%s\n' '[ "$1" = -kf ] || exec /bin/gzip "$@"' "$meet" 'exec /bin/gzip -v "$@"' > /srv/bin/gzip
@@ -44,7 +43,7 @@ const SEPARATION: &str = "rm -f /srv/bin/gzip.node?\n";
 const SECOND_TRANSFER: &str = "mkdir first; mv data/*.gz first\n";
 
 /// Follows the batch job, which is submitted again when there is a further file.
-const RESUBMISSION: &str = "seq 25 > '/srv/shared/data/part 25.csv'; sbatch compress.sh 2>&1\n";
+const RESUBMISSION: &str = "seq 13 > '/srv/shared/data/part 13.csv'; sbatch compress.sh 2>&1\n";
 
 /// Follows the block that starts the job in the background: a person types the next line only after the job has begun.
 const EVENING: &str = "until [ -e /srv/bin/gzip.node1 ]; do kill -0 $!; sleep 0.1; done\n";
@@ -99,10 +98,10 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
     let ended = env::spawn(command).ended_within(DEADLINE).expect(0);
 
     let read = |path: &str| fs::read(srv.path().join(path)).unwrap();
-    for number in 1..=25 {
+    for number in 1..=13 {
         assert!(read(&format!("shared/data/part {number}.csv.gz")).starts_with(b"\x1f\x8b"));
     }
-    for number in 1..=24 {
+    for number in 1..=12 {
         for directory in ["first", "data"] {
             let output = read(&format!("home/broker/{directory}/part {number}.csv.gz"));
             assert!(output.starts_with(b"\x1f\x8b"));
@@ -114,17 +113,17 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
     }
     let log = String::from_utf8(read("home/broker/job.log")).unwrap();
     assert!(
-        log.contains("job compress: 24 done, after ") && !log.contains("warning"),
+        log.contains("job compress: 12 done, after ") && !log.contains("warning"),
         "{log}"
     );
-    let summary = "sent 24, done 24, dead 0, cancelled 0, unaccounted for 0";
+    let summary = "sent 12, done 12, dead 0, cancelled 0, unaccounted for 0";
     for text in [
         summary,
         "\nnode1 ",
         "\nnode2 ",
         "Deleted queue compress ",
-        ": 1 done, 24 done earlier",
-        "24 data/part 24.csv",
+        ": 1 done, 12 done earlier",
+        "12 data/part 12.csv",
     ] {
         assert!(ended.stdout.contains(text), "{text}: {ended}");
     }

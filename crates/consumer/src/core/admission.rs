@@ -6,7 +6,7 @@ use super::{Ack, Event, HoldCause, Worker, WorkerAction};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// How long a delivered task may wait to start, under `--rate` or with its files, before the worker returns it to the queue.
+/// How long a delivered task may wait to start under `--rate` before the worker returns it to the queue.
 /// By default the broker revokes a delivery after 30 minutes, and the task must also run in that time.
 const MAX_WAIT: Duration = Duration::from_secs(10 * 60);
 
@@ -248,23 +248,16 @@ impl Worker {
     }
 
     /// Returns when the first waiting task must go back to the queue, because it has waited too long to start under
-    /// `--rate` or `--transfer`. The time for which its files travel does not count.
+    /// `--rate`. Under `--transfer` the task stays, because its files would travel again.
     pub(super) fn wait_deadline(&self) -> Option<Instant> {
-        let may_release = self.settings.ack == Ack::After && !self.tally.cannot_copy;
-        let may_wait_long = self.admission.permit == Permit::Requested || self.settings.transfers;
-        if !may_wait_long || !may_release || self.is_suspended() || self.has_lone_task() {
+        let may_release =
+            self.settings.ack == Ack::After && !self.tally.cannot_copy && !self.settings.transfers;
+        let waits_for_rate = self.admission.permit == Permit::Requested;
+        if !waits_for_rate || !may_release || self.is_suspended() || self.has_lone_task() {
             return None;
         }
 
-        let first = self
-            .tasks
-            .first(STARTABLE)
-            .filter(|held| !self.transfers.is_fetching(held))?;
-        let since = self
-            .transfers
-            .end_of(first)
-            .map_or(first.delivered_at, |(_, at)| at);
-        Some(since + MAX_WAIT)
+        Some(self.tasks.first(STARTABLE)?.delivered_at + MAX_WAIT)
     }
 
     pub(super) fn release_overdue(&mut self) {

@@ -17,6 +17,12 @@ const ROUND_TRIPS: u32 = 4;
 /// The most tasks that are held only to hide those round trips.
 const MAX_FOR_ROUND_TRIPS: usize = 100;
 
+/// Fetching the waiting tasks again costs little once the commands have run this many times as long as a fetch.
+const LONG_RUN_RATIO: u32 = 8;
+
+/// A return is slow if it takes this long beyond its round trips and the time of two commands.
+const SLOW_RETURN: Duration = Duration::from_secs(1);
+
 /// The moving average of some durations.
 #[derive(Clone, Copy, Debug, Default)]
 struct Average(Option<Duration>);
@@ -57,6 +63,18 @@ impl Lookahead {
     /// Returns how long a command usually takes, or zero if none has ended.
     pub(super) fn run_time(&self) -> Duration {
         self.runs.get()
+    }
+
+    /// Returns the age at which a command is overdue, and not worth waiting for.
+    pub(super) fn long_run_time(&self) -> Duration {
+        (self.fetches.get() * LONG_RUN_RATIO).max(self.runs.get() * 2)
+    }
+
+    /// Whether outputs return much more slowly than commands make them, or no output has returned yet.
+    pub(super) fn may_return_slowly(&self) -> bool {
+        let round_trips = self.round_trip.unwrap_or_default() * ROUND_TRIPS;
+        let limit = self.runs.get() * 2 + round_trips + SLOW_RETURN;
+        self.returns.0.is_none_or(|time| time > limit)
     }
 
     /// Returns how many tasks to hold beyond the slots.

@@ -88,8 +88,7 @@ impl Worker {
 
     /// Checks whether a long task is running, and stops prefetching if prefetched tasks would be delayed.
     pub(super) fn check_long_tasks(&mut self) {
-        // Under `--transfer`, the user's machine moves the tasks that wait too long.
-        if !self.estimator.is_enabled() || self.settings.transfers {
+        if !self.estimator.is_enabled() {
             return;
         }
 
@@ -104,17 +103,22 @@ impl Worker {
     }
 
     /// Whether the worker may prefetch as many tasks as its estimate suggests, provided that no long task runs.
-    fn allows_auto_prefetch(&self) -> bool {
+    pub(super) fn allows_auto_prefetch(&self) -> bool {
         !self.estimator.has_priorities()
             && !self.tally.cannot_copy
             && !self.health.is_probing()
-            && !self.budget.is_limited()
+            && (self.settings.transfers || !self.budget.is_limited())
     }
 
     /// Collects the facts that the check for long tasks needs.
     fn long_task_load(&self) -> Load {
         let wants_to_prefetch = self.allows_auto_prefetch() && self.estimator.target() > 0;
-        let oldest_ready = self.tasks.first(&[Stage::Ready]);
+        // Age alone is no reason to send the files of a task again.
+        let oldest_ready = if self.settings.transfers {
+            None
+        } else {
+            self.tasks.first(&[Stage::Ready])
+        };
 
         Load {
             becomes_long: self.oldest_task_becomes_long_at(),
@@ -126,6 +130,10 @@ impl Worker {
 
     /// Returns from when the oldest running task counts as long, or `None` if no task can count as long now.
     fn oldest_task_becomes_long_at(&self) -> Option<Instant> {
+        if self.settings.transfers {
+            return self.commands_become_long_at();
+        }
+
         // No running task counts as long while the next task waits only for `--rate`. Handing the next task to another
         // worker would not help, because the same rate applies there.
         if self.awaits_turn() {
@@ -157,7 +165,12 @@ impl Worker {
 
         let others = (counts.consumers as usize).saturating_sub(own);
         self.consumer.set_counting(false);
-        self.long_tasks.record_other_consumers(others, self.now);
+
+        // Tasks whose files have travelled stay while the other workers still find tasks in the queue.
+        let are_others_supplied = self.settings.transfers && counts.ready > 0;
+        let takers = if are_others_supplied { 0 } else { others };
+        self.long_tasks.record_other_consumers(takers, self.now);
+
         self.exit.on_counts(counts, others, self.situation());
     }
 

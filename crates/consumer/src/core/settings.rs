@@ -27,6 +27,8 @@ pub struct Settings {
     pub has_outputs: bool,
     /// Whether `--transfer` is given, so that a task needs its files before it can start.
     pub transfers: bool,
+    /// Whether other hosts are known to work on the same job.
+    pub has_peers: bool,
     /// The initial prefetch count.
     pub prefetch: Prefetch,
     pub prefetch_mode: PrefetchMode,

@@ -118,7 +118,7 @@ impl Worker {
             .tasks
             .first(stages)
             .and_then(|held| match self.transfers.end_of(held) {
-                Some((FetchEnd::Decided, _)) => Some(Need::Nothing),
+                Some(FetchEnd::Decided) => Some(Need::Nothing),
                 None if self.settings.has_outputs => self.output_check.need(&held.job.task),
                 _ => Some(Need::Turn),
             });

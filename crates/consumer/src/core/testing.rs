@@ -47,6 +47,7 @@ pub(super) fn settings() -> Settings {
         is_persistent: false,
         has_outputs: false,
         transfers: false,
+        has_peers: false,
         breaker: BreakerMode::Off,
         start_interval: None,
     }

@@ -23,6 +23,9 @@ const YIELD_TIME: Duration = Duration::from_secs(1);
 /// For how long after a new connection the files of a task from the lost connection wait for its redelivery.
 const REDELIVERY_TIME: Duration = Duration::from_secs(5);
 
+/// For how long those files wait without a connection. No other host may run their task meanwhile.
+const MAX_OUTAGE: Duration = Duration::from_secs(60);
+
 #[derive(Debug, Default)]
 pub(super) struct Transfers {
     last_id: FilesId,
@@ -40,15 +43,15 @@ pub(super) struct Transfers {
 struct Files {
     task: Arc<Task>,
     requested_at: Instant,
-    /// How and when the fetch has ended.
-    end: Option<(FetchEnd, Instant)>,
+    /// How the fetch has ended.
+    end: Option<FetchEnd>,
     /// Whether the task was lost with its connection before it could start.
     is_orphan: bool,
 }
 
 impl Transfers {
-    /// Returns how the fetch for `held` has ended, and when.
-    pub(super) fn end_of(&self, held: &Held) -> Option<(FetchEnd, Instant)> {
+    /// Returns how the fetch for `held` has ended.
+    pub(super) fn end_of(&self, held: &Held) -> Option<FetchEnd> {
         self.open.get(&held.job.files?)?.end
     }
 
@@ -78,7 +81,15 @@ impl Worker {
     /// Whether so many outputs wait for the link that no further command should start.
     pub(super) fn has_too_many_returns(&self) -> bool {
         let limit = self.settings.slots.max(self.transfers.lookahead.target());
-        self.tasks.count(&[Stage::Returning]) > limit
+        self.tasks.count(&[Stage::Returning]) > limit || self.do_returns_hold_slots()
+    }
+
+    /// Whether outputs take up the free slots. They do so on a slow link, if another host could do the work.
+    fn do_returns_hold_slots(&self) -> bool {
+        self.settings.has_peers
+            && self.tasks.has(&[Stage::Returning])
+            && self.started() >= self.settings.slots
+            && self.transfers.lookahead.may_return_slowly()
     }
 
     /// Returns what the user's machine needs to know to move a waiting task, if the worker has `--transfer`.
@@ -89,6 +100,12 @@ impl Worker {
 
         let takes_tasks = self.phase() == Phase::Consuming
             && matches!(self.may_start(), Ok(_) | Err(Blocker::RateLimit));
+        let occupying = if self.do_returns_hold_slots() {
+            STARTED
+        } else {
+            &[Stage::Running]
+        };
+
         Some(Load {
             wanted: if takes_tasks {
                 self.consumer.credit()
@@ -96,11 +113,7 @@ impl Worker {
                 0
             },
             slots: self.settings.slots,
-            running_since: self
-                .tasks
-                .iter(&[Stage::Running])
-                .map(|held| held.since)
-                .collect(),
+            running_since: self.tasks.iter(occupying).map(|held| held.since).collect(),
             run_time: self.transfers.lookahead.run_time(),
             waiting: self
                 .tasks
@@ -116,36 +129,28 @@ impl Worker {
             .tasks
             .first(&[Stage::Running])
             .map(|held| self.now.saturating_duration_since(held.since));
+        let may_prefetch = self.allows_auto_prefetch() && !self.long_tasks.blocks_prefetch();
+
         let lookahead = &mut self.transfers.lookahead;
-        let was_ahead = lookahead.target() > 0;
         lookahead.update(
             self.settings.slots,
             self.estimator.round_trip(),
             oldest.unwrap_or_default(),
         );
 
-        let may_prefetch = !self.estimator.has_priorities()
-            && !self.tally.cannot_copy
-            && !self.health.is_probing();
         self.estimator
             .set_target(if may_prefetch { lookahead.target() } else { 0 });
+    }
 
-        // The commands have turned out to be long, so the waiting tasks had better be free for any worker.
-        let is_busy = self.running() >= self.settings.slots;
-        if was_ahead
-            && self.transfers.lookahead.target() == 0
-            && is_busy
-            && self.estimator.is_enabled()
-        {
-            let waiting: Vec<_> = self
-                .tasks
-                .iter(STARTABLE)
-                .filter_map(|held| held.job.files)
-                .collect();
-            for id in waiting {
-                self.on_give_up(id);
-            }
+    /// Returns from when the commands count as holding up the waiting tasks, if no slot becomes free until then.
+    pub(super) fn commands_become_long_at(&self) -> Option<Instant> {
+        if !self.is_full() {
+            return None;
         }
+
+        let latest_start = self.tasks.iter(&[Stage::Running]).last()?.since;
+        let threshold = self.transfers.lookahead.long_run_time();
+        Some(latest_start + threshold.max(self.estimator.long_task_threshold()))
     }
 
     /// Requests the files of the tasks that start next, and discards the files that no task needs any more.
@@ -186,10 +191,15 @@ impl Worker {
         let is_reconnecting =
             !self.is_stopping() && matches!(self.phase(), Phase::Disconnected | Phase::Starting(_));
         let transfers = &mut self.transfers;
-        if transfers.open.values().any(|files| files.is_orphan) && !is_reconnecting {
-            transfers
-                .keeps_orphans_until
-                .get_or_insert(self.now + REDELIVERY_TIME);
+        if transfers.open.values().any(|files| files.is_orphan) {
+            let latest = self.now
+                + if is_reconnecting {
+                    MAX_OUTAGE
+                } else {
+                    REDELIVERY_TIME
+                };
+            let until = transfers.keeps_orphans_until.unwrap_or(latest);
+            transfers.keeps_orphans_until = Some(until.min(latest));
         }
         let are_orphans_due = transfers
             .keeps_orphans_until
@@ -219,7 +229,7 @@ impl Worker {
         let Some(files) = self.transfers.open.get_mut(&id) else {
             return;
         };
-        files.end = Some((end, self.now));
+        files.end = Some(end);
 
         match end {
             FetchEnd::Arrived => self
@@ -280,7 +290,7 @@ impl Worker {
 
     /// Notes for how long the command of `held` has run, if it has had a command under `--transfer`.
     pub(super) fn record_run(&mut self, held: &mut Held) {
-        if matches!(self.transfers.end_of(held), Some((FetchEnd::Arrived, _))) {
+        if matches!(self.transfers.end_of(held), Some(FetchEnd::Arrived)) {
             let elapsed = self.now.saturating_duration_since(held.since);
             held.ran_for = Some(elapsed);
             self.transfers.lookahead.on_run(elapsed);

@@ -27,12 +27,14 @@ pub(super) enum Reply {
     /// The input's files follow, and have this many bytes.
     Run(u64),
     Skip(Skip),
-    /// This call has made the output already, on a host that was lost before it could report the success.
+    /// This call has made the output already, on a host that was lost before it could report a silent success.
     Done,
-    /// The input needs more room than this host has, and is requeued.
+    /// The input needs more room than this host has, or another host has it, so it is requeued.
     Elsewhere,
     Impossible(String),
     Failed(String),
+    /// The base files do not fit on this host, for this reason.
+    NoBase(String),
     /// The output's disk has stayed full.
     NoRoom,
 }
@@ -51,6 +53,7 @@ pub(super) struct Success {
     pub size: u64,
     /// The lines of stderr that say that a file does not exist.
     pub complaints: String,
+    pub has_stdout: bool,
     /// When the command started and ended by the clock of the host's disk, in nanoseconds since 1970.
     pub ran: Range<i128>,
 }

@@ -10,7 +10,7 @@ use wq_base::quoted;
 use wq_template::Syntax;
 
 /// The system's words for a missing file, without the first letter, which some programs write in lower case.
-const NO_SUCH_FILE: &str = "o such file";
+pub(super) const NO_SUCH_FILE: &str = "o such file";
 
 /// How programs may say that a file is missing, in lower case.
 const WEAK_SIGNS: [&str; 9] = [
@@ -87,6 +87,7 @@ pub(super) struct Journey<'a> {
     pub directory: &'a Path,
     pub syntax: &'a Syntax,
     pub body: &'a [u8],
+    pub has_output: bool,
     pub sent: Vec<PathBuf>,
 }
 
@@ -137,6 +138,11 @@ impl Journey<'_> {
     pub(super) fn remedy(&self, names: &[PathBuf]) -> String {
         let options: Option<Vec<_>> = names.iter().map(|name| self.option_for(name)).collect();
         match options {
+            // A further base file makes no output outdated.
+            Some(options) if self.has_output => format!(
+                "add {}, and --force for the outputs that exist",
+                options.join(" ")
+            ),
             Some(options) => format!("add {}", options.join(" ")),
             None => {
                 "run the job in a directory above all files, and name them without `..`".to_owned()
@@ -216,6 +222,7 @@ mod tests {
             directory: directory.path(),
             syntax: &Syntax::Standard,
             body: b"input",
+            has_output: false,
             sent: vec!["input".into()],
         };
 

@@ -64,6 +64,7 @@ impl Rig {
             base_files: Vec::new(),
             companions: vec![OutputTemplate::new(b"{.}-index", Syntax::Standard)],
             output_use: OutputUse::Placeholder,
+            has_cd: false,
         };
 
         let server = Server::new(
@@ -217,6 +218,16 @@ fn an_output_that_this_call_has_made_counts_as_done_if_its_input_comes_again() {
 
     assert_eq!(verdict, Ok(Verdict::Ended(AttemptEnd::Created)));
     assert_eq!(rig.ask(1, "a.in").1, Reply::Done);
+}
+
+#[test]
+fn a_second_copy_of_an_input_is_turned_away_while_a_host_has_the_first() {
+    let rig = Rig::new();
+    let first = rig.ask(1, "a.in");
+    assert_eq!(rig.ask(1, "a.in").1, Reply::Elsewhere);
+
+    drop(first);
+    assert!((0..30).any(|_| matches!(rig.ask(1, "a.in").1, Reply::Run(_))));
 }
 
 #[test]

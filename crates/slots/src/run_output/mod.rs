@@ -20,6 +20,8 @@ pub struct RunOutput {
     pub has_ignored_task: bool,
     /// What stderr has said about missing files, if the command has run among copies of the user's files.
     pub(super) complaints: Option<Complaints>,
+    /// Whether the process group of such a command has outlived it.
+    pub(super) has_left_processes: bool,
 }
 
 impl From<ExitStatus> for RunOutput {
@@ -29,6 +31,7 @@ impl From<ExitStatus> for RunOutput {
             output: CommandOutput::default(),
             has_ignored_task: false,
             complaints: None,
+            has_left_processes: false,
         }
     }
 }

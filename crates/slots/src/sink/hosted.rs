@@ -23,6 +23,11 @@ pub struct Hosted {
 }
 
 impl Hosted {
+    /// Whether the job has other hosts, in this call or in the run that this call has joined.
+    pub fn shares_job(&self) -> bool {
+        self.has_peers || self.run.as_ref().is_some_and(|run| run.is_joined)
+    }
+
     /// Whether a remote worker must wait after each task until `worker run` confirms that it has recorded the outcome.
     /// Without an ssh tunnel to the broker, the wait keeps the task from being acknowledged before its outcome is
     /// recorded. With `--halt`, it keeps the next task from starting before the worker learns of a halt. With

@@ -7,7 +7,6 @@ use crate::output_file::MAY_BE_CUT;
 use crate::slot::Slot;
 use crate::{CannotRun, DeliveredTask, ExitStatus, FilesId, RunOutput, output_file};
 use crossbeam_channel::{SendError, bounded};
-use std::path::PathBuf;
 use wq_base::{Fault, Kind, disk, spawn};
 use wq_files::output_file::CommandEnd;
 use wq_files::transfer::{Client, Fetched, MustStop, Parcel, Returned, TransferError};
@@ -58,7 +57,7 @@ fn run_command(
 
     let taken = slot.shared().transfers.take(job.files.unwrap_or_default());
     let (fetched, must_stop) = taken.ok_or_else(|| without_command(TransferError::Closed))?;
-    let workspace = match fetched.map_err(without_command)? {
+    let mut workspace = match fetched.map_err(without_command)? {
         Fetched::Run(arrival) => client.enter(*arrival).map_err(without_command)?,
         Fetched::Skip(skip) => return Err(Ok(output_file::skipped(slot, skip)).into()),
         Fetched::Done => return Err(Ok(ExitStatus::Exit(0).into()).into()),
@@ -76,6 +75,7 @@ fn run_command(
     });
     let mut run = result.map_err(Err)?;
     run.outcome.stderr = workspace.with_final_names(&run.outcome.stderr);
+    workspace.is_still_in_use = run.has_left_processes;
 
     // An interrupted command counts as failed, and its files stay on the host.
     if output_file::refuse_if_interrupted(slot, &mut run) {
@@ -83,10 +83,13 @@ fn run_command(
     }
 
     let number = headers::attempt(&job.task);
-    let may_be_cut =
-        |staged: PathBuf| disk::may_have_cut_output(&staged, &run.outcome.stderr, number);
+    let beside_work = workspace.work().with_file_name(".");
+    let may_be_cut = || {
+        workspace.staged().is_some()
+            && disk::may_have_cut_output(&beside_work, &run.outcome.stderr, number)
+    };
     let parcel = match run.outcome.status {
-        ExitStatus::Exit(0) if workspace.staged().is_some_and(may_be_cut) => {
+        ExitStatus::Exit(0) if may_be_cut() => {
             run.outcome.status = ExitStatus::Refused(MAY_BE_CUT.to_owned());
             Ok(workspace.fail(MAY_BE_CUT.as_bytes()))
         }
@@ -145,10 +148,13 @@ fn send_back(
     slot: &Slot,
     Finished {
         mut run,
-        parcel,
+        mut parcel,
         must_stop,
     }: Finished,
 ) -> Result<RunOutput, CannotRun> {
+    if run.output.may_have_stdout {
+        parcel.on_stdout();
+    }
     let Returned { end, warning } = match parcel.send(must_stop) {
         Ok(returned) => returned,
         Err(error) => return with_error(slot, run, error),

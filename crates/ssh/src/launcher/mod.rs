@@ -476,6 +476,9 @@ impl Launcher<'_> {
                 SupervisorAction::Announce(change, text) => {
                     self.fates[index] = fate_after(change, self.fates[index]);
                     self.output.announce(host, change, &text);
+                    if let (Change::Refused, Some(files)) = (change, &self.job.files) {
+                        files.on_refusal(host);
+                    }
                 }
                 SupervisorAction::Warn(text) => {
                     self.output.report().warn_always(&format!("{host}: {text}"));

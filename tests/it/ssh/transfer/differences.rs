@@ -250,3 +250,49 @@ fn a_program_that_cannot_start_ends_the_job() {
     let script = "printf '#!/no/interpreter\\n' > program; chmod +x program; touch a b; run -j 1 ./program ::: a b";
     shell(&User::new(), script).expect(78);
 }
+
+#[test]
+#[ignore = "slow"]
+fn an_uncertain_complaint_about_a_file_causes_one_warning() {
+    for arguments in [
+        "'cd {} && cat notes | wc -l' ::: a b",
+        "'cd {//}; cat notes | wc -l' ::: a/x b/x",
+        "'cat {}*.fq | wc -l' ::: s t",
+    ] {
+        let script = format!("mkdir a b; touch notes a/x b/x s1.fq; run --quiet {arguments}");
+        let ended = shell(&User::new(), &script).expect(0);
+        assert_eq!(ended.stderr.matches("counts as done").count(), 1, "{ended}");
+    }
+}
+
+#[test]
+fn a_template_that_never_matches_is_named_and_advice_includes_force() {
+    let script = "touch a b b.srt ref ref.fai; run --bf ref --tf '{}*.fq' --tf {}.srt --output {}.out cp {} {out} ::: a b";
+    let ended = shell(&User::new(), script)
+        .expect(0)
+        .says("*.fq`")
+        .says("ref.fai, and --force");
+    assert_eq!(
+        ended.stderr.matches("matched no file").count(),
+        1,
+        "{ended}"
+    );
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_background_process_cannot_change_the_files_of_the_next_input() {
+    for (start, file) in [("cd base;", "file"), ("setsid", "base/file")] {
+        let script = format!(
+            r#"mkdir base; echo intact > base/file
+            echo "await() {{ until [ -e $PWD/\$1 ]; do sleep 0.02; done; }}; post() {{ touch $PWD/\$1; }}
+                case \$1 in
+                1) {start} sh \$0 late > /dev/null 2>&1 & await ready ;;
+                late) post ready; await second; echo late >> {file}; post written ;;
+                2) post second; await written; cat base/file
+                esac" > script
+            run --quiet -j 1 --basefile base sh $PWD/script ::: 1 2"#
+        );
+        assert_eq!(stdout(&script), "intact\n", "{start}");
+    }
+}

@@ -91,3 +91,21 @@ fn the_next_call_removes_what_a_power_cut_has_left() {
         fleet.start(COPY)
     });
 }
+
+#[test]
+#[ignore = "needs sshd"]
+fn an_input_whose_stdout_is_lost_after_its_output_has_arrived_runs_again() {
+    let Some(fleet) = Fleet::new(&["a"]) else {
+        return;
+    };
+    let link = fleet.link("a");
+    link.to_user.stall_after(BYTES_BEFORE_STALL);
+
+    let run = fleet.start("run -S a --transfer --output {}.out 'touch {out}; seq {}' ::: 200000");
+    link.to_user.wait_until_stalled();
+    assert!(fleet.hosts.path("work/200000.out").exists());
+    link.cut();
+    link.to_user.release();
+
+    assert_eq!(run.ended().expect(0).stdout.lines().count(), 200_000);
+}

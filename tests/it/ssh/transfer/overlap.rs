@@ -146,3 +146,20 @@ fn an_idle_host_takes_the_inputs_that_would_take_minutes_to_reach_a_slow_host() 
     assert_eq!(ran(&fleet), "1 1\n2 1\n3 1\n");
     fleet.assert_hosts_are_clean();
 }
+
+#[test]
+#[ignore = "needs sshd"]
+fn an_added_host_takes_the_inputs_that_wait_behind_a_long_command() {
+    let Some(fleet) = fleet_of(&["a", "b"]) else {
+        return;
+    };
+    let run = start_until_all_have_arrived(&fleet, "");
+
+    let added = fleet.start("--job last -S b -j 2");
+    fleet.wait_for_post("started-2");
+    fleet.wait_for_post("started-3");
+    fleet.post("go");
+
+    run.ended().expect(0).says("3 done");
+    added.ended().expect(0);
+}

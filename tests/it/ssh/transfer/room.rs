@@ -120,3 +120,20 @@ fn the_files_of_waiting_inputs_neither_cut_nor_fail_an_output_that_fits_alone() 
 
     fleet.sh("test $(cat out/* | wc -c) = 5600000");
 }
+
+#[test]
+#[ignore = "needs sshd"]
+fn base_files_that_do_not_fit_cost_their_host_and_no_input() {
+    let Some(fleet) = fleet_of(&[("tiny", "200k")]) else {
+        return;
+    };
+
+    let ended = fleet.worker("run -S tiny -j 2 --transfer --basefile 1 echo ::: a b c");
+
+    let ended = ended.expect(74).says("3 left");
+    assert_eq!(
+        ended.stderr.matches("base files: they have 400").count(),
+        1,
+        "{ended}"
+    );
+}

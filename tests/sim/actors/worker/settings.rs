@@ -45,6 +45,7 @@ pub fn settings(
         is_persistent: plan.fleet.load_time.is_some(),
         has_outputs: false,
         transfers: false,
+        has_peers: false,
         breaker: plan.fleet.breaker,
         start_interval: plan.fleet.start_interval,
     }

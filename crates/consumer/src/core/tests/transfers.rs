@@ -160,3 +160,45 @@ fn the_files_of_a_waiting_task_outlast_a_lost_connection() {
     assert!(!has(&script.redeliver(&large), "fetch"));
     assert!(has(&arrive(&mut script, 1), "start large"));
 }
+
+#[test]
+fn beside_other_hosts_an_output_holds_its_slot_until_the_link_has_proved_fast() {
+    for (seconds, is_fast) in [(0.5, true), (10.0, false)] {
+        let mut script = running();
+        script.worker.settings.has_peers = true;
+        arrive(&mut script, 2);
+        arrive(&mut script, 3);
+        assert!(!has(&end_command(&mut script), "start"));
+
+        script.advance_clock(seconds);
+        assert!(has(&commit(&mut script, 1), "start b"));
+        assert_eq!(has(&end_command(&mut script), "start c"), is_fast);
+    }
+}
+
+#[test]
+fn a_fetched_task_waits_behind_a_long_command_until_another_worker_finds_the_queue_empty() {
+    let mut script = Script::new(Settings {
+        transfers: true,
+        prefetch_mode: PrefetchMode::Auto,
+        ..settings()
+    });
+    script.deliver(&task("a"));
+    script.advance_clock(0.5);
+    arrive(&mut script, 1);
+    script.deliver(&task("b"));
+    arrive(&mut script, 2);
+
+    script.wait(3600.0);
+    script.on(Input::ConsumerStopped);
+    for (ready, consumers, is_released) in [(0, 0, false), (5, 1, false), (0, 1, true)] {
+        script.wait(1.0);
+        let actions = script.on(Input::Counts(Counts {
+            ready,
+            delayed: 0,
+            consumers,
+            includes_cancelled: false,
+        }));
+        assert_eq!(has(&actions, "publish 1 b"), is_released, "{actions:?}");
+    }
+}

@@ -113,7 +113,7 @@ impl Base {
 
         let restored = self.restore(work, &mut lent, now);
         if restored
-            .and_then(|()| fs::rename(work, place.work()))
+            .and_then(|()| move_contents(work, &place.work(), &mut lent))
             .is_ok()
         {
             lock(&self.idle_copies).push((place, lent));
@@ -181,6 +181,17 @@ impl Base {
         }
         copy_file(&source, &destination)
     }
+}
+
+/// Moves the `contents` of the directory `from` into `to`. `from` itself stays, because a daemon may be running in it.
+fn move_contents(from: &Path, to: &Path, contents: &mut Contents) -> io::Result<()> {
+    for (path, entry) in &mut contents.0 {
+        if path.components().count() == 1 {
+            fs::rename(from.join(path), to.join(path))?;
+            *entry = to.join(path).symlink_metadata()?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns, in order of their names, the files below `root` that exceed `budget` if the smallest files come first.

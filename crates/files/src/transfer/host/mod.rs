@@ -133,6 +133,7 @@ impl Client {
             Reply::Elsewhere => return Err(TransferError::Elsewhere),
             Reply::Impossible(reason) => return Err(TransferError::Impossible(reason)),
             Reply::Failed(reason) => return Err(TransferError::Failed(reason)),
+            Reply::NoBase(reason) => return Err(TransferError::NoBase(reason)),
             Reply::NoRoom => return Err(TransferError::NoRoomForOutput),
         };
 

@@ -43,6 +43,13 @@ impl Parcel {
         }
     }
 
+    /// Records that the command has printed something, which travels with its outcome instead of this parcel.
+    pub fn on_stdout(&mut self) {
+        if let CommandReport::Succeeded(success) = &mut self.report {
+            success.has_stdout = true;
+        }
+    }
+
     /// Whether this is an output that nothing but a fault would keep from being committed.
     pub fn is_likely_accepted(&self) -> bool {
         matches!(&self.report, CommandReport::Succeeded(success) if !self.names.is_empty() && success.complaints.is_empty())

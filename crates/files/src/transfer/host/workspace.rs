@@ -24,6 +24,8 @@ pub struct Workspace<'a> {
     /// The base files, and the contents of this attempt's copy of them.
     base: Option<(Arc<Base>, Contents)>,
     started_at: i128,
+    /// Whether a process of the command has outlived it, and may still change this copy of the base files.
+    pub is_still_in_use: bool,
 }
 
 impl<'a> Workspace<'a> {
@@ -77,6 +79,7 @@ impl<'a> Workspace<'a> {
             own_files,
             base,
             started_at,
+            is_still_in_use: false,
         })
     }
 
@@ -106,7 +109,7 @@ impl<'a> Workspace<'a> {
 
     /// Ends an attempt whose command has failed with this `stderr`.
     pub fn fail(mut self, stderr: &[u8]) -> Parcel {
-        if let Some((base, lent)) = self.base.take() {
+        if let Some((base, lent)) = self.take_reusable_base() {
             base.take_back(&self.work(), lent, &Contents::of(&self.work()));
         }
 
@@ -131,12 +134,12 @@ impl<'a> Workspace<'a> {
         let after = Contents::of(&self.work());
         let gathered = self.gather(&after);
         let success = Success {
-            size: 0,
             complaints: String::from_utf8_lossy(&self.with_final_names(complaints)).into_owned(),
             ran: self.started_at..self.disk_time(),
+            ..Success::default()
         };
 
-        if let Some((base, lent)) = self.base.take() {
+        if let Some((base, lent)) = self.take_reusable_base() {
             // What has been gathered is no longer in the copy.
             let mut now = after;
             let moved = gathered.iter().flat_map(|selection| &selection.from_work);
@@ -153,6 +156,14 @@ impl<'a> Workspace<'a> {
             gathered?,
             CommandReport::Succeeded(success),
         ))
+    }
+
+    fn take_reusable_base(&mut self) -> Option<(Arc<Base>, Contents)> {
+        if self.is_still_in_use {
+            None
+        } else {
+            self.base.take()
+        }
     }
 
     /// Chooses the files that return, and moves them all into the directory of `{out}`. `after` is what the working

@@ -4,9 +4,11 @@ use super::Server;
 use super::companions::Companions;
 use crate::output_file::{ExtraFiles, Warning, enumerated};
 use crate::transfer::missing::Journey;
+use crate::transfer::missing::NO_SUCH_FILE;
 use crate::transfer::names::{self, below_directory};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
+use wq_base::escape;
 use wq_base::output::Report;
 
 /// How many ways to send a missing file are pointed out.
@@ -19,6 +21,8 @@ pub(super) struct Advice {
     counts: HashMap<&'static str, u64>,
     remedies: BTreeSet<String>,
     companions: Companions,
+    /// For each `--transferfile` by its index, the first name that it has given, or `None` once it has named a file.
+    unmatched: BTreeMap<usize, Option<PathBuf>>,
 }
 
 impl Advice {
@@ -28,6 +32,7 @@ impl Advice {
             counts: HashMap::new(),
             remedies: BTreeSet::new(),
             companions: Companions::default(),
+            unmatched: BTreeMap::new(),
         }
     }
 
@@ -48,8 +53,34 @@ impl Advice {
 
     /// Like [`Self::on_failure`], for a command that has succeeded despite its `complaints`.
     pub(super) fn on_complaints(&mut self, journey: &Journey<'_>, complaints: &str) {
+        let line = complaints.lines().find(|line| line.contains(NO_SUCH_FILE));
+        if let Some(line) = line {
+            if self.count(NO_SUCH_FILE) == 1 {
+                let force = if journey.has_output {
+                    ", and --force for the outputs that exist"
+                } else {
+                    ""
+                };
+                self.report.warn_always(&format!(
+                    "input `{}` counts as done, although its command said `{}`; if that file has stayed behind, this \
+                     result and others may be wrong; then add --basefile or --transferfile{force}",
+                    escape(journey.body),
+                    escape(line.as_bytes())
+                ));
+            }
+        }
+
         if let Some(hint) = self.new_hint(journey, complaints) {
             self.report.note(&hint);
+        }
+    }
+
+    pub(super) fn warn_of_unmatched(&self) {
+        for name in self.unmatched.values().flatten() {
+            self.report.warn(&format!(
+                "a --transferfile has matched no file for any input; it gives names such as `{}`, and expands no wildcards",
+                escape(name.as_os_str().as_encoded_bytes())
+            ));
         }
     }
 
@@ -116,6 +147,31 @@ impl Advice {
 }
 
 impl Server {
+    /// Notes which templates of `--transferfile` name a file for the input `body`.
+    pub(super) fn look_for_companions(&self, body: &[u8]) {
+        for (index, template) in self.settings.companions.iter().enumerate() {
+            match template.path(body) {
+                Ok(name) if self.directory.join(&name).exists() => {
+                    self.advice().unmatched.insert(index, None);
+                }
+                Ok(name) => {
+                    self.advice().unmatched.entry(index).or_insert(Some(name));
+                }
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Whether the command for the files with these `names` may have left its working directory. A name in its stderr
+    /// then need not mean the user's file of that name.
+    pub(super) fn may_change_directory(&self, names: &[PathBuf]) -> bool {
+        let has_script = self.settings.program.is_some();
+        let may_be_entered = |name: &PathBuf| {
+            self.directory.join(name).is_dir() || (has_script && name.components().count() > 1)
+        };
+        self.settings.has_cd || names.iter().any(may_be_entered)
+    }
+
     /// Tells the user of files that seem to belong to the `existing` files of an input, and stay behind.
     pub(super) fn advise(
         &self,

@@ -1,9 +1,11 @@
 //! Answers one request of a host.
 
+use super::claims::Progress;
 use super::dispatch::Ticket;
 use super::{HostFiles, Server};
 use crate::output_file::{
-    Attempt, AttemptEnd, CannotStart, CommandEnd, ExtraFiles, Fit, Skip, Start, Target, Warning,
+    Attempt, AttemptEnd, CannotStart, CommandEnd, ExtraFiles, Fit, OutputSettings, Skip, Start,
+    Target, Warning,
 };
 use crate::transfer::error::TransferError;
 use crate::transfer::job::{ListedInput, Listing};
@@ -37,6 +39,8 @@ pub(super) struct Exchange<'a> {
     pub files: &'a HostFiles,
     /// The input's place on its host, once it has one.
     pub ticket: Option<Ticket>,
+    /// How far the input has got, once this exchange has claimed it.
+    pub progress: Progress,
 }
 
 impl Exchange<'_> {
@@ -89,10 +93,35 @@ impl Exchange<'_> {
             }
         };
 
-        let Some(settings) = &server.settings.output else {
-            return self.run_without_output(input);
+        let Some(progress) = server.claims.claim(input.position) else {
+            return self.stream.send(&Reply::Elsewhere);
         };
-        let target = match Target::new(settings, input.body) {
+        self.progress = progress;
+        server.look_for_companions(input.body);
+
+        let result = match &server.settings.output {
+            Some(settings) => self.run_with_output(input, listing, settings),
+            None => self.run_without_output(input),
+        };
+        server.claims.release(input.position, self.progress);
+        result
+    }
+
+    /// Whether the input is back although its command has printed something and succeeded. Its host was then lost before
+    /// that stdout arrived, so the command must run again.
+    fn has_lost_stdout(&self) -> bool {
+        self.progress == Progress::Succeeded { has_stdout: true }
+    }
+
+    fn run_with_output(
+        &mut self,
+        input: ListedInput<'_>,
+        listing: Listing,
+        settings: &OutputSettings,
+    ) -> Result<(), TransferError> {
+        let mut settings = settings.clone();
+        settings.is_forced |= self.has_lost_stdout();
+        let target = match Target::new(&settings, input.body) {
             Ok(target) => target,
             Err(reason) => return self.refuse(reason),
         };
@@ -106,14 +135,15 @@ impl Exchange<'_> {
         let mut warnings = Vec::new();
         let result = self.make(&target, input, &mut warnings);
         for warning in &warnings {
-            server.advice().warn(warning);
+            self.server.advice().warn(warning);
         }
         result
     }
 
     fn run_without_output(&mut self, input: ListedInput<'_>) -> Result<(), TransferError> {
         let named = self.server.settings.syntax.named_paths(input.body);
-        if self.run_on_host(input, named, None)?.is_some() {
+        if let Some(Success { has_stdout, .. }) = self.run_on_host(input, named, None)? {
+            self.progress = Progress::Succeeded { has_stdout };
             self.stream.send(&Verdict::Accepted)?;
         }
         Ok(())
@@ -128,30 +158,28 @@ impl Exchange<'_> {
     ) -> Result<(), TransferError> {
         let attempt = match self.start(target, warnings) {
             Ok(attempt) => attempt,
-            Err(Reply::Skip(_)) if lock(&self.server.is_made).get(input.position) => {
+            Err(Reply::Skip(_)) if self.progress != Progress::Open => {
                 return self.stream.send(&Reply::Done);
             }
             Err(reply) => return self.stream.send(&reply),
         };
 
-        let verdict = match self.obtain_output(target, input, &attempt) {
-            Ok(Obtained::Output) => Verdict::Ended(attempt.finish(CommandEnd::Succeeded, warnings)),
+        let has_stdout = match self.obtain_output(target, input, &attempt) {
+            Ok(Obtained::Output { has_stdout }) => has_stdout,
             other => {
                 attempt.discard();
-                match other? {
-                    Obtained::Nothing(Some(verdict)) => verdict,
-                    _ => return Ok(()),
-                }
+                return match other? {
+                    Obtained::Nothing(Some(verdict)) => self.stream.send(&verdict),
+                    _ => Ok(()),
+                };
             }
         };
 
-        if matches!(
-            verdict,
-            Verdict::Ended(AttemptEnd::Created | AttemptEnd::Replaced)
-        ) {
-            lock(&self.server.is_made).set(input.position, true);
+        let end = attempt.finish(CommandEnd::Succeeded, warnings);
+        if matches!(end, AttemptEnd::Created | AttemptEnd::Replaced) {
+            self.progress = Progress::Succeeded { has_stdout };
         }
-        self.stream.send(&verdict)
+        self.stream.send(&Verdict::Ended(end))
     }
 
     /// Starts an attempt at `target`. Fails with the reply that says why no command runs.
@@ -193,6 +221,17 @@ impl Exchange<'_> {
         input: ListedInput<'_>,
         attempt: &Attempt<'_>,
     ) -> Result<Obtained, TransferError> {
+        // A command that gets its older output would add to that file twice.
+        if self.has_lost_stdout() {
+            let files = self.existing_files(input, Vec::new(), Some(target.path()));
+            if attempt.replaces_input() || files.iter().any(|file| file == target.path()) {
+                self.refuse(format!(
+                    "its output `{target}` is complete, but its stdout was lost with its host"
+                ))?;
+                return Ok(Obtained::Nothing(None));
+            }
+        }
+
         // On the host, the input and the output would be one file.
         if attempt.replaces_input() {
             self.refuse(describe_own_input(target))?;
@@ -204,7 +243,9 @@ impl Exchange<'_> {
         };
 
         match self.receive_with_room(target, attempt.path(), &success) {
-            Ok(()) => Ok(Obtained::Output),
+            Ok(()) => Ok(Obtained::Output {
+                has_stdout: success.has_stdout,
+            }),
             Err(error) => Ok(Obtained::Nothing(Some(self.verdict_after(
                 error,
                 target,
@@ -247,7 +288,7 @@ impl Exchange<'_> {
         size: u64,
     ) -> Result<Verdict, TransferError> {
         let (reason, obstacle) = match error {
-            TransferError::Disk(_) if target.is_disk_full() => {
+            TransferError::Disk(_) if target.is_disk_full() && target.take_excuse() => {
                 if let Err(end) = self.waiting(|wait| target.await_room(wait)) {
                     self.server.on_no_room(end);
                 }
@@ -286,6 +327,7 @@ impl Exchange<'_> {
             directory: &server.directory,
             syntax: &server.settings.syntax,
             body: input.body,
+            has_output: output.is_some(),
             sent: names::outermost(names.iter().chain(server.settings.base())),
         };
         server.advise(&journey, &existing, output);
@@ -303,11 +345,16 @@ impl Exchange<'_> {
         self.stream.announce(size);
         self.send_files(&names)?;
         self.stream.announce(0);
-        self.await_command(&journey)
+        self.await_command(&journey, &names)
     }
 
-    /// Waits until the host's command has ended. Returns `None` if it has not succeeded, and the host knows that.
-    fn await_command(&mut self, journey: &Journey<'_>) -> Result<Option<Success>, TransferError> {
+    /// Waits until the command for the files with these `names` has ended. Returns `None` if it has not succeeded, and the
+    /// host knows that.
+    fn await_command(
+        &mut self,
+        journey: &Journey<'_>,
+        names: &[PathBuf],
+    ) -> Result<Option<Success>, TransferError> {
         let success = match self.stream.receive()? {
             CommandReport::Succeeded(success) => success,
             CommandReport::Failed { stderr } => {
@@ -325,7 +372,7 @@ impl Exchange<'_> {
 
         // A pipeline succeeds even if its first command has missed a file.
         let missed = journey.surely_missed(&success.complaints);
-        if !missed.is_empty() {
+        if !missed.is_empty() && !self.server.may_change_directory(names) {
             let reason = format!("the command has missed {}", journey.describe(&missed));
             return self.stream.send(&Verdict::Missed(reason)).map(|()| None);
         }
@@ -415,7 +462,9 @@ impl Exchange<'_> {
 }
 
 enum Obtained {
-    Output,
+    Output {
+        has_stdout: bool,
+    },
     /// No output has arrived. The host waits for this verdict, if there is one.
     Nothing(Option<Verdict>),
 }

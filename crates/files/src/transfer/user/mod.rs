@@ -3,9 +3,10 @@
 //!
 //! Each request has a thread, so that no disk holds up the launcher. An `exchange` answers one `request`, once
 //! `placement` has asked the `dispatch` whether the input belongs on that host. `advice` tells the user what has stayed
-//! behind, such as an input's `companions`.
+//! behind, such as an input's `companions`. `claims` keeps an input from running twice at once.
 
 mod advice;
+mod claims;
 mod companions;
 mod dispatch;
 mod exchange;
@@ -21,6 +22,7 @@ use super::tree::size_of_tree;
 use crate::output_file::{OutputSettings, shown};
 use crate::transfer::job::{ByteCounts, InputCheck};
 use advice::Advice;
+use claims::{Claims, Progress};
 use crossbeam_channel::Receiver;
 use dispatch::{Dispatch, SessionId};
 use exchange::Exchange;
@@ -34,7 +36,6 @@ use std::thread::{self, JoinHandle};
 use std::time::Instant;
 use std::{io, mem};
 use wq_base::disk::NoRoom;
-use wq_base::number_map::NumberMap;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, lock};
 
@@ -52,8 +53,7 @@ pub struct Server {
     dispatch: Mutex<Dispatch>,
     /// Signals that an input has left its host, and has made room there.
     on_departure: Condvar,
-    /// Whether this call has made the output of the input at each position.
-    is_made: Mutex<NumberMap<bool>>,
+    claims: Claims,
     traffic: Arc<Traffic>,
     advice: Mutex<Advice>,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -107,7 +107,7 @@ impl Server {
             requests: Budget::default(),
             dispatch: Mutex::new(Dispatch::new(other_hosts, base_size, Instant::now())),
             on_departure: Condvar::new(),
-            is_made: Mutex::default(),
+            claims: Claims::default(),
             traffic: Arc::default(),
             advice: Mutex::new(Advice::new(report)),
             threads: Mutex::default(),
@@ -136,6 +136,11 @@ impl Server {
         (files, packets)
     }
 
+    /// Notes that no worker could be started on `host`, so that no input waits for its room.
+    pub fn on_refusal(&self, host: &str) {
+        lock(&self.dispatch).on_answer(host);
+    }
+
     pub fn counts(&self) -> ByteCounts {
         self.traffic.counts()
     }
@@ -155,6 +160,7 @@ impl Server {
         {
             self.advice().warn(&warning);
         }
+        self.advice().warn_of_unmatched();
     }
 
     /// Returns an error if the disk of the outputs has stayed full, so that the job must halt.
@@ -187,6 +193,7 @@ impl HostFiles {
                 stream: Stream::new(port, Arc::new(|| false)),
                 files: &files,
                 ticket: None,
+                progress: Progress::Open,
             };
             exchange.serve();
         };

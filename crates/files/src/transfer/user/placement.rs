@@ -26,6 +26,12 @@ impl Exchange<'_> {
                 Admission::TooLarge(room) => {
                     return Ok(Reply::Impossible(describe_misfit(size, room)));
                 }
+                Admission::NoBase { size, room } => {
+                    let [size, room] = [size, room].map(DecimalBytes);
+                    return Ok(Reply::NoBase(format!(
+                        "they have {size}, and the disk has {room} free (--workdir names another disk)"
+                    )));
+                }
                 Admission::WaitForDisk => self.server.advice().on_short_disk(&self.files.host),
                 Admission::Wait => {}
             }
@@ -74,7 +80,9 @@ impl Exchange<'_> {
         let session = self.files.session;
         loop {
             if let Some(status) = self.stream.poll()? {
-                lock(&self.server.dispatch).on_status(session, status, Instant::now());
+                let mut dispatch = lock(&self.server.dispatch);
+                dispatch.on_status(session, status, Instant::now());
+                dispatch.on_answer(&self.files.host);
             }
 
             let speed = self.files.channel.speed();

@@ -206,6 +206,7 @@ impl WorkArgs {
             is_persistent: command.is_some_and(TaskCommand::is_persistent),
             has_outputs: command.is_some_and(|command| command.output().is_some()),
             transfers: command.is_some_and(|command| command.transfer().is_some()),
+            has_peers: role.hosted().is_some_and(Hosted::shares_job),
             prefetch: self.initial_prefetch(slots),
             prefetch_mode: match self.prefetch {
                 Some(PrefetchOption::Auto) => PrefetchMode::Auto,

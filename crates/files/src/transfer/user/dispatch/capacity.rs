@@ -19,6 +19,11 @@ pub(crate) enum Admission {
     Elsewhere,
     /// The input fits on no host. This is the most room that any has.
     TooLarge(u64),
+    /// The base files, which have this size, do not fit in the host's room.
+    NoBase {
+        size: u64,
+        room: u64,
+    },
 }
 
 impl Dispatch {
@@ -39,7 +44,7 @@ impl Dispatch {
             _ if must_stay => admission = Admission::Wait,
             Admission::Wait | Admission::WaitForDisk => self.set_state(ticket, State::AwaitsRoom),
             Admission::Elsewhere => drop(self.turned_away.insert(position, now)),
-            Admission::Send | Admission::TooLarge(_) => {
+            Admission::Send | Admission::TooLarge(_) | Admission::NoBase { .. } => {
                 self.turned_away.remove(&position);
                 self.set_state(ticket, State::Admitted);
             }
@@ -57,6 +62,14 @@ impl Dispatch {
     }
 
     fn judge(&self, host: &Host, input: &Input, now: Instant) -> Admission {
+        let room = host.reported_room();
+        if host.best_room == 0 && room < host.base_left(self.base_size) {
+            return Admission::NoBase {
+                size: self.base_size,
+                room,
+            };
+        }
+
         let need = self.need(input);
         if need > host.best_room {
             return self.judge_misfit(need, now);
@@ -152,9 +165,8 @@ impl Dispatch {
     /// Returns the most room of any host, including those that may soon be back. While a listed host has yet to connect,
     /// there is no known limit.
     fn most_room(&self, now: Instant) -> u64 {
-        let heard_of = self.hosts.values().filter(|host| host.status.is_some());
         if let OtherHosts::Listed(count) = self.other_hosts {
-            if heard_of.count() < count && now < self.started_at + ABSENCE {
+            if self.answered.len() < count && now < self.started_at + ABSENCE {
                 return u64::MAX;
             }
         }
@@ -202,8 +214,12 @@ impl Host {
 
     /// Returns the room for inputs at the moment.
     fn room(&self, base_size: u64) -> u64 {
-        let reported = self.status.as_ref().map_or(0, |(status, _)| status.room);
-        reported.saturating_sub(self.base_left(base_size))
+        self.reported_room()
+            .saturating_sub(self.base_left(base_size))
+    }
+
+    fn reported_room(&self) -> u64 {
+        self.status.as_ref().map_or(0, |(status, _)| status.room)
     }
 
     fn admitted(&self) -> impl Iterator<Item = &Input> {

@@ -13,7 +13,7 @@ pub(super) use capacity::Admission;
 
 use crate::transfer::link::Speed;
 use crate::transfer::messages::HostStatus;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -43,6 +43,8 @@ pub enum OtherHosts {
 pub(super) struct Dispatch {
     hosts: BTreeMap<SessionId, Host>,
     other_hosts: OtherHosts,
+    /// The names of the hosts that have reported their room, or have refused.
+    answered: HashSet<String>,
     started_at: Instant,
     last_number: u64,
     base_size: u64,
@@ -105,6 +107,7 @@ impl Dispatch {
         Self {
             hosts: BTreeMap::new(),
             other_hosts,
+            answered: HashSet::new(),
             started_at: now,
             last_number: 0,
             base_size,
@@ -143,6 +146,10 @@ impl Dispatch {
         {
             self.lost.push((host.best_room, now));
         }
+    }
+
+    pub(super) fn on_answer(&mut self, host: &str) {
+        self.answered.insert(host.to_owned());
     }
 
     pub(super) fn on_status(&mut self, session: SessionId, status: HostStatus, now: Instant) {

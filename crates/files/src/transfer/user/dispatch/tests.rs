@@ -20,6 +20,7 @@ impl Rig {
     fn host(&mut self, room: u64) -> SessionId {
         let (session, _) = self.dispatch.connect();
         self.report(session, status(room));
+        self.dispatch.on_answer(&session.to_string());
         session
     }
 
@@ -207,4 +208,13 @@ fn an_input_leaves_a_host_whose_command_is_long_overdue() {
     assert!(rig.moves(busy, 1e9).is_empty());
     rig.pass(1.0);
     assert_eq!(rig.moves(busy, 1e9), [2]);
+}
+
+#[test]
+fn no_input_waits_for_a_host_that_has_refused() {
+    let mut rig = Rig::new(2);
+    let host = rig.host(5 * MB);
+    rig.dispatch.on_answer("refusing");
+
+    assert_eq!(rig.ask(host, 1, 9 * MB).1, Admission::TooLarge(5 * MB));
 }
