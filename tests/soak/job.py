@@ -169,16 +169,21 @@ class Job:
             faults += wrong
         for fault in faults:
             self.wrong(fault)
-        for task in sorted(self.ledger.lost())[:3]:
-            self.soak.say(f"the last events of {task}:\n{self.last_events(task)}")
+        if lost := sorted(self.ledger.lost()):
+            self.record_losses(lost)
         figures.update(Counter(jobs=1, subcommands=len(self.calls)))
         return figures
 
-    def last_events(self, task):
-        """What the workers have last reported of a task, for a run whose logs are not kept."""
+    def record_losses(self, tasks):
+        """Prints the names of the lost `tasks`, and logs how each was sent and what the workers last reported of it."""
+        depths, is_ended = self.site.depths(self.queue), self.soak.ended.is_set()
+        self.soak.say(f"{self.queue} has lost {' '.join(tasks)}; its queues: {depths}; the soak has ended: {is_ended}")
+
         logs = [log.read_text(errors="replace") for log in self.folder.glob("*-worker-*.log")]
-        lines = [line for log in logs for line in log.splitlines() if line.startswith("{") and task in line]
-        return "\n".join(line[:300] for line in sorted(lines)[-5:])
+        events = sorted(line for log in logs for line in log.splitlines() if line.startswith("{"))
+        for task in tasks:
+            last = [event for event in events if task in event][-5:]
+            self.log("0-lost", "\n  ".join([f"{task}: {self.ledger.sent[task]}", *last]) + "\n")
 
     def collect(self):
         """The tagged results of a persistent command."""
