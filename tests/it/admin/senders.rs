@@ -266,11 +266,11 @@ fn a_pause_after_the_title_of_a_csv_file_changes_no_task() {
 #[ignore = "slow"]
 fn wait_in_a_pipeline_does_not_make_a_title_the_header() {
     let mut shell = Shell::new();
-    let script = r#"
+    let script = r"
         export TASK_HISTORY=1
         worker --quiet --exit-when-empty -- true
         { printf 'Sales report\nfirst quarter\n'; sleep 1; worker wait >&2; printf 'a;b\n1;2\n'; } | new_task --quiet --csv -
-        worker --quiet --exit-when-empty -- cat; worker delete --yes >&2"#;
+        worker --quiet --exit-when-empty -- cat; worker delete --yes >&2";
     let output = shell.run(script);
     assert_eq!(output.stdout.trim(), r#"{"a":"1","b":"2"}"#, "{output:?}");
     assert!(output.stderr.contains("has not waited"), "{output:?}");

@@ -48,7 +48,7 @@ fn an_edited_output_is_set_aside_when_its_input_changes() {
         .expect(0);
     user.bash(COPY).expect(0).says("1 up to date");
 
-    let changed = user.bash(&format!("touch -d -1day a; {COPY}"));
+    let changed = user.bash(&format!("touch -d +1min a; {COPY}"));
     changed.expect(0).says("1 done").says("is kept in `.wq-");
     assert_eq!(stdout(&user, "cat a.out .wq-*/*/a.out"), "1\nedited\n");
 }

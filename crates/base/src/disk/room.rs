@@ -2,8 +2,8 @@
 
 use super::{free_bytes, mount_point, nearest_directory};
 use crate::{Fault, Kind, escape, lock};
-use indicatif::DecimalBytes;
 use memchr::memmem;
+use rustix::process::{Resource, getrlimit};
 use std::io::{self, ErrorKind, Write as _};
 use std::path::Path;
 use std::sync::Mutex;
@@ -129,7 +129,8 @@ pub fn has_room(path: &Path, bytes: u64) -> bool {
 /// Claims space in `directory` for a moment. The figures of a disk show no quota, no lack of inodes and no reserve, and
 /// btrfs counts a deleted file until a write needs its room.
 fn probe(directory: &Path, bytes: u64) -> io::Result<()> {
-    let size = probe_size(directory);
+    // A write beyond `ulimit -f` would kill this process.
+    let size = probe_size(directory).min(getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX));
     let _turn = (size > SMALL_PROBE).then(|| lock(&LARGE_PROBE_TURN));
 
     let mut file = tempfile::tempfile_in(directory)?;
@@ -174,9 +175,8 @@ fn note_shortage() -> (Instant, bool) {
 fn describe(path: &Path) -> String {
     let shown = |path: &Path| escape(path.as_os_str().as_encoded_bytes());
     format!(
-        "the disk at {} is full, with {} free, so `{}` cannot be written",
+        "the disk at {} is full, so `{}` cannot be written",
         shown(&mount_point(path)),
-        DecimalBytes(free_bytes(path).unwrap_or(0)),
         shown(path)
     )
 }

@@ -20,8 +20,10 @@ const MAX_FOR_ROUND_TRIPS: usize = 100;
 /// Fetching the waiting tasks again costs little once the commands have run this many times as long as a fetch.
 const LONG_RUN_RATIO: u32 = 8;
 
-/// A return is slow if it takes this long beyond its round trips and the time of two commands.
+/// A return is slow if it takes this long beyond its round trips and the time of so many commands. Waiting for such a
+/// return leaves the link idle for at most a sixth of the time.
 const SLOW_RETURN: Duration = Duration::from_secs(1);
+const SLOW_RETURN_RATIO: u32 = 5;
 
 /// The moving average of some durations.
 #[derive(Clone, Copy, Debug, Default)]
@@ -73,7 +75,7 @@ impl Lookahead {
     /// Whether outputs return much more slowly than commands make them, or no output has returned yet.
     pub(super) fn may_return_slowly(&self) -> bool {
         let round_trips = self.round_trip.unwrap_or_default() * ROUND_TRIPS;
-        let limit = self.runs.get() * 2 + round_trips + SLOW_RETURN;
+        let limit = self.runs.get() * SLOW_RETURN_RATIO + round_trips + SLOW_RETURN;
         self.returns.0.is_none_or(|time| time > limit)
     }
 

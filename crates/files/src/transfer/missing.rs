@@ -138,15 +138,19 @@ impl Journey<'_> {
     pub(super) fn remedy(&self, names: &[PathBuf]) -> String {
         let options: Option<Vec<_>> = names.iter().map(|name| self.option_for(name)).collect();
         match options {
-            // A further base file makes no output outdated.
-            Some(options) if self.has_output => format!(
-                "add {}, and --force for the outputs that exist",
-                options.join(" ")
-            ),
-            Some(options) => format!("add {}", options.join(" ")),
+            Some(options) => self.advice_to_add(&options.join(" ")),
             None => {
                 "run the job in a directory above all files, and name them without `..`".to_owned()
             }
+        }
+    }
+
+    /// The advice includes `--force`, because a further base file makes no output outdated.
+    pub(super) fn advice_to_add(&self, options: &str) -> String {
+        if self.has_output {
+            format!("add {options}, once with --force")
+        } else {
+            format!("add {options}")
         }
     }
 

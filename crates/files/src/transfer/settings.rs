@@ -25,8 +25,7 @@ pub struct TransferSettings {
     /// The templates of `--transferfile`.
     pub companions: Vec<OutputTemplate>,
     pub output_use: OutputUse,
-    /// Whether the command has the word `cd` or `pushd`.
-    pub has_cd: bool,
+    pub command: Vec<OsString>,
 }
 
 /// How the command seems to write its output.
@@ -67,14 +66,6 @@ impl TransferSettings {
             return None;
         }
         relative_program(word)
-    }
-
-    pub fn has_cd(command: &[OsString]) -> bool {
-        let ends_word = |byte: &u8| WORD_ENDS.contains(byte) || EXPANSIONS.contains(byte);
-        let mut words = command
-            .iter()
-            .flat_map(|argument| argument.as_bytes().split(ends_word));
-        words.any(|word| matches!(word, b"cd" | b"pushd"))
     }
 
     /// Returns a usage error if a template of `--transferfile` is invalid, or if the program or a base file is not below

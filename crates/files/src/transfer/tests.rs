@@ -64,7 +64,7 @@ impl Rig {
             base_files: Vec::new(),
             companions: vec![OutputTemplate::new(b"{.}-index", Syntax::Standard)],
             output_use: OutputUse::Placeholder,
-            has_cd: false,
+            command: Vec::new(),
         };
 
         let server = Server::new(
@@ -228,6 +228,20 @@ fn a_second_copy_of_an_input_is_turned_away_while_a_host_has_the_first() {
 
     drop(first);
     assert!((0..30).any(|_| matches!(rig.ask(1, "a.in").1, Reply::Run(_))));
+}
+
+#[test]
+fn a_success_counts_as_unreported_only_once_its_session_has_ended() {
+    let first = Rig::new();
+    let second = Rig::connected(tempfile::tempdir().unwrap(), Arc::clone(&first.server));
+    first
+        .give_back(&[file("a.out")])
+        .receive::<Verdict>()
+        .unwrap();
+    assert_eq!(second.ask(1, "a.in").1, Reply::Elsewhere);
+
+    first.files.close();
+    assert_eq!(second.ask(1, "a.in").1, Reply::Done);
 }
 
 #[test]

@@ -271,7 +271,7 @@ fn a_template_that_never_matches_is_named_and_advice_includes_force() {
     let ended = shell(&User::new(), script)
         .expect(0)
         .says("*.fq`")
-        .says("ref.fai, and --force");
+        .says("ref.fai, once with --force");
     assert_eq!(
         ended.stderr.matches("matched no file").count(),
         1,
@@ -294,5 +294,19 @@ fn a_background_process_cannot_change_the_files_of_the_next_input() {
             run --quiet -j 1 --basefile base sh $PWD/script ::: 1 2"#
         );
         assert_eq!(stdout(&script), "intact\n", "{start}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_script_that_misses_a_file_fails_unless_it_changes_its_directory() {
+    for (start, code) in [("true", 1), ("cd data", 0)] {
+        let script = format!(
+            r"mkdir data; touch words data/a; printf '#!/bin/sh\n{start}; cat words | sort' > job; chmod +x job
+            run ./job ::: data/a"
+        );
+        shell(&User::new(), &script)
+            .expect(code)
+            .says("--basefile words");
     }
 }

@@ -8,11 +8,14 @@ use crate::transfer::missing::NO_SUCH_FILE;
 use crate::transfer::names::{self, below_directory};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
-use wq_base::escape;
 use wq_base::output::Report;
+use wq_base::{escape, read_bounded};
 
 /// How many ways to send a missing file are pointed out.
 const MAX_HINTS: usize = 3;
+
+/// A larger base file is not taken for a script.
+const MAX_SCRIPT_KIB: u64 = 64;
 
 const WHOLE_DIRECTORY: &str = "--transfer copies only what is below the working directory";
 
@@ -53,25 +56,22 @@ impl Advice {
 
     /// Like [`Self::on_failure`], for a command that has succeeded despite its `complaints`.
     pub(super) fn on_complaints(&mut self, journey: &Journey<'_>, complaints: &str) {
-        let line = complaints.lines().find(|line| line.contains(NO_SUCH_FILE));
-        if let Some(line) = line {
-            if self.count(NO_SUCH_FILE) == 1 {
-                let force = if journey.has_output {
-                    ", and --force for the outputs that exist"
-                } else {
-                    ""
-                };
+        let hint = self.new_hint(journey, complaints);
+
+        match (
+            complaints.lines().find(|line| line.contains(NO_SUCH_FILE)),
+            hint,
+        ) {
+            (Some(line), hint) if self.count(NO_SUCH_FILE) == 1 => {
                 self.report.warn_always(&format!(
-                    "input `{}` counts as done, although its command said `{}`; if that file has stayed behind, this \
-                     result and others may be wrong; then add --basefile or --transferfile{force}",
+                    "input `{}` counts as done, although its command said `{}`, so this result and others may be wrong; {}",
                     escape(journey.body),
-                    escape(line.as_bytes())
+                    escape(line.as_bytes()),
+                    hint.unwrap_or_else(|| journey.advice_to_add("any missing file with --basefile or --transferfile"))
                 ));
             }
-        }
-
-        if let Some(hint) = self.new_hint(journey, complaints) {
-            self.report.note(&hint);
+            (_, Some(hint)) => self.report.note(&hint),
+            (_, None) => {}
         }
     }
 
@@ -165,11 +165,22 @@ impl Server {
     /// Whether the command for the files with these `names` may have left its working directory. A name in its stderr
     /// then need not mean the user's file of that name.
     pub(super) fn may_change_directory(&self, names: &[PathBuf]) -> bool {
-        let has_script = self.settings.program.is_some();
-        let may_be_entered = |name: &PathBuf| {
-            self.directory.join(name).is_dir() || (has_script && name.components().count() > 1)
+        let line = self
+            .settings
+            .command
+            .join(" ".as_ref())
+            .into_encoded_bytes();
+        let scripts = self
+            .settings
+            .base()
+            .flat_map(|name| read_bounded(&self.directory.join(name), MAX_SCRIPT_KIB));
+        let has_cd = |text: Vec<u8>| {
+            let mut words = text.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'-');
+            words.any(|word| matches!(word, b"cd" | b"pushd" | b"chdir"))
         };
-        self.settings.has_cd || names.iter().any(may_be_entered)
+
+        names.iter().any(|name| self.directory.join(name).is_dir())
+            || scripts.chain([line]).any(has_cd)
     }
 
     /// Tells the user of files that seem to belong to the `existing` files of an input, and stay behind.

@@ -1,5 +1,6 @@
 //! Lets only one host at a time have an input. A lost session can leave a task and its retry in the queue together.
 
+use super::dispatch::SessionId;
 use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -18,6 +19,7 @@ pub(super) enum Progress {
     Claimed,
     /// The command has succeeded, and any output file is stored. Its stdout follows with its outcome.
     Succeeded {
+        session: SessionId,
         has_stdout: bool,
     },
 }
@@ -27,11 +29,18 @@ pub(super) struct Claims(Mutex<NumberMap<Progress>>);
 
 impl Claims {
     /// Claims the input at `position`, and returns its progress so far. Returns `None` if another attempt keeps the input,
-    /// or succeeds meanwhile. The hosts soon learn of such a success, and skip the input.
-    pub(super) fn claim(&self, position: u64) -> Option<Progress> {
-        let earlier = lock(&self.0).set(position, Progress::Claimed);
-        if earlier != Progress::Claimed {
-            return Some(earlier);
+    /// or if its success is still on its way from a session that `may_report`. The hosts soon learn of such a success, and
+    /// skip the input.
+    pub(super) fn claim(
+        &self,
+        position: u64,
+        may_report: impl Fn(SessionId) -> bool,
+    ) -> Option<Progress> {
+        let mut inputs = lock(&self.0);
+        match inputs.get(position) {
+            Progress::Claimed => drop(inputs),
+            Progress::Succeeded { session, .. } if may_report(session) => drop(inputs),
+            _ => return Some(inputs.set(position, Progress::Claimed)),
         }
 
         let deadline = Instant::now() + MAX_WAIT;

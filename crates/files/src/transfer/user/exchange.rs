@@ -93,7 +93,9 @@ impl Exchange<'_> {
             }
         };
 
-        let Some(progress) = server.claims.claim(input.position) else {
+        let is_other_live_session =
+            |session| session != self.files.session && lock(&server.dispatch).is_connected(session);
+        let Some(progress) = server.claims.claim(input.position, is_other_live_session) else {
             return self.stream.send(&Reply::Elsewhere);
         };
         self.progress = progress;
@@ -110,7 +112,13 @@ impl Exchange<'_> {
     /// Whether the input is back although its command has printed something and succeeded. Its host was then lost before
     /// that stdout arrived, so the command must run again.
     fn has_lost_stdout(&self) -> bool {
-        self.progress == Progress::Succeeded { has_stdout: true }
+        matches!(
+            self.progress,
+            Progress::Succeeded {
+                has_stdout: true,
+                ..
+            }
+        )
     }
 
     fn run_with_output(
@@ -143,7 +151,10 @@ impl Exchange<'_> {
     fn run_without_output(&mut self, input: ListedInput<'_>) -> Result<(), TransferError> {
         let named = self.server.settings.syntax.named_paths(input.body);
         if let Some(Success { has_stdout, .. }) = self.run_on_host(input, named, None)? {
-            self.progress = Progress::Succeeded { has_stdout };
+            self.progress = Progress::Succeeded {
+                session: self.files.session,
+                has_stdout,
+            };
             self.stream.send(&Verdict::Accepted)?;
         }
         Ok(())
@@ -177,7 +188,10 @@ impl Exchange<'_> {
 
         let end = attempt.finish(CommandEnd::Succeeded, warnings);
         if matches!(end, AttemptEnd::Created | AttemptEnd::Replaced) {
-            self.progress = Progress::Succeeded { has_stdout };
+            self.progress = Progress::Succeeded {
+                session: self.files.session,
+                has_stdout,
+            };
         }
         self.stream.send(&Verdict::Ended(end))
     }
@@ -226,7 +240,7 @@ impl Exchange<'_> {
             let files = self.existing_files(input, Vec::new(), Some(target.path()));
             if attempt.replaces_input() || files.iter().any(|file| file == target.path()) {
                 self.refuse(format!(
-                    "its output `{target}` is complete, but its stdout was lost with its host"
+                    "its output `{target}` is complete, but its stdout was lost with its host, and no later call prints it"
                 ))?;
                 return Ok(Obtained::Nothing(None));
             }

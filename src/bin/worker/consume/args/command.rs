@@ -290,7 +290,7 @@ impl CommandArgs {
             program,
             base_files: self.basefile.clone(),
             companions: self.companions(),
-            has_cd: TransferSettings::has_cd(&self.command),
+            command: self.command.clone(),
             output_use: match self.output() {
                 Some(template) => OutputUse::of(&self.command, &template),
                 None => OutputUse::Placeholder,

@@ -166,6 +166,7 @@ impl NewJob<'_> {
         {
             self.name = None;
             self.record.is_anonymous = true;
+            self.record.joblog = None;
         }
         Ok(())
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use wq_amqp::{Channel, Connection, ConsumeOptions, ConsumerEvent};
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, counted, replace_file, state_home};
+use wq_files::output_file::short_digest;
 use wq_observer::observe::Leftovers;
 use wq_queue::queues::inspect;
 use wq_queue::task::Task;
@@ -88,9 +89,9 @@ impl UnfinishedInputs {
 
         let has_newline = self.0.values().any(|input| input.contains(&b'\n'));
         let (terminator, format) = if has_newline {
-            (b'\0', ", for -0,")
+            (b'\0', "for -0")
         } else {
-            (b'\n', "")
+            (b'\n', "as lines")
         };
         let mut list = Vec::new();
         for input in self.0.values() {
@@ -98,9 +99,10 @@ impl UnfinishedInputs {
             list.push(terminator);
         }
 
+        // The same failures on every night need only one file.
         let name = &job.name;
         let directory = state_home()?.join("unfinished");
-        let path = directory.join(&job.record.batch);
+        let path = directory.join(format!("{:016x}", short_digest(&list)));
         write_durably(&directory, &path, &list).map_err(|error| {
             let text = format!(
                 "cannot save the unfinished inputs of job {name} in {}: {error}",
@@ -110,7 +112,7 @@ impl UnfinishedInputs {
         })?;
 
         report.warn_always(&format!(
-            "replacing job {name}, which has {}; only the new list runs, and what was unfinished is saved{format} in {}",
+            "replacing job {name}, which has {}; only the new list runs, and what was unfinished is saved {format} in {}",
             counted(self.0.len() as u64, "unfinished input"),
             path.display()
         ));

@@ -62,8 +62,10 @@ impl Dispatch {
     }
 
     fn judge(&self, host: &Host, input: &Input, now: Instant) -> Admission {
+        // A host that has just come back may lack its room only for a moment.
+        let may_have_had_room = host.best_room > 0 || self.rooms_of_lost(now).any(|room| room > 0);
         let room = host.reported_room();
-        if host.best_room == 0 && room < host.base_left(self.base_size) {
+        if !may_have_had_room && room < host.base_left(self.base_size) {
             return Admission::NoBase {
                 size: self.base_size,
                 room,
@@ -172,9 +174,12 @@ impl Dispatch {
         }
 
         let connected = self.hosts.values().map(|host| host.best_room);
-        let recently_lost = self.lost.iter().filter(|(_, at)| now < *at + ABSENCE);
-        let rooms = connected.chain(recently_lost.map(|(room, _)| *room));
-        rooms.max().unwrap_or(0)
+        connected.chain(self.rooms_of_lost(now)).max().unwrap_or(0)
+    }
+
+    fn rooms_of_lost(&self, now: Instant) -> impl Iterator<Item = u64> {
+        let recently_lost = self.lost.iter().filter(move |(_, at)| now < *at + ABSENCE);
+        recently_lost.map(|(room, _)| *room)
     }
 
     /// Returns the room without which `input` cannot run.

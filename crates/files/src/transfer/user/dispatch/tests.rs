@@ -218,3 +218,16 @@ fn no_input_waits_for_a_host_that_has_refused() {
 
     assert_eq!(rig.ask(host, 1, 9 * MB).1, Admission::TooLarge(5 * MB));
 }
+
+#[test]
+fn a_returning_host_gets_a_minute_to_find_room_for_the_base_files() {
+    let mut rig = Rig::new(1);
+    rig.dispatch.base_size = 3 * MB;
+    let first = rig.host(5 * MB);
+    rig.dispatch.disconnect(first, rig.now);
+
+    let second = rig.host(MB);
+    assert_eq!(rig.ask(second, 1, 1).1, Admission::Elsewhere);
+    rig.pass(61.0);
+    assert!(matches!(rig.ask(second, 1, 1).1, Admission::NoBase { .. }));
+}

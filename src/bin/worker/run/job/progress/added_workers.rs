@@ -268,6 +268,6 @@ impl Membership {
 
     /// Takes the last checkpoint.
     pub fn finish(&self) -> io::Result<()> {
-        self.syncer.finish().map(drop)
+        self.syncer.finish()
     }
 }
