@@ -19,7 +19,7 @@ const SHORTAGE_GAP: Duration = Duration::from_secs(5);
 /// How many bytes a disk must take, if it is not to count as full.
 const SMALL_PROBE: u64 = 64 << 10;
 
-/// The same for a disk that reports less than [`NEARLY_FULL`]. Linux refuses a large write in units of up to 2 MiB, so
+/// The probe of a disk that reports less than [`NEARLY_FULL`]. Linux refuses a large write in units of up to 2 MiB, so
 /// a command that has filled a disk can leave that much.
 const LARGE_PROBE: u64 = (2 << 20) + SMALL_PROBE;
 const NEARLY_FULL: u64 = 64 << 20;

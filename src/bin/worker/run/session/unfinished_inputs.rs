@@ -99,7 +99,7 @@ impl UnfinishedInputs {
             list.push(terminator);
         }
 
-        // The same failures on every night need only one file.
+        // The file is named after its content, so that inputs which fail every night need only one file.
         let name = &job.name;
         let directory = state_home()?.join("unfinished");
         let path = directory.join(format!("{:016x}", short_digest(&list)));
