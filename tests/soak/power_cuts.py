@@ -2,7 +2,7 @@
 
 Rule 14: a call of `--resume` that exits with 0 leaves each input's file, its line in the appended stdout, and its line
 in the job log. The same line then runs nothing, even after a restart. The broker starts after every cut, and still has
-the tasks that it confirmed three seconds earlier. No call removes a byte from stdout, which is binary.
+the tasks that it confirmed three seconds earlier. No call damages an output in stdout, which is binary.
 """
 
 import itertools
@@ -22,7 +22,7 @@ TASKS = 50
 # The commands that both kinds of boot have. The second half of the inputs waits for the last boot.
 PRELUDE = """
 job() {{
-    cat out 2> /dev/null | wc -c >> ../sizes
+    cat out 2> /dev/null | tr -d '\\0' | wc -c >> ../sizes
     worker run --resume -q job -j {slots} {order} --joblog log \\
         'case {{}} in *late) until [ -e ../last ]; do sleep 0.1; done ;; esac; sleep {nap}
          seq 1000 > {{}}.file; echo {{}} >> ../started; printf "%s\\n\\377" {{}}' :::: ../list >> out
@@ -119,6 +119,8 @@ class JobWithPowerCuts:
 
     def outputs(self, stdout):
         """What each call has appended, without the incomplete output that a cut may leave at its end."""
+        # A call may have removed the zeros that a cut has left, so the sizes do not count them.
+        stdout = stdout.replace(b"\0", b"")
         sizes = [int(size) for size in (self.folder / "sizes").read_text().split()]
         for start, end in itertools.pairwise([*sizes, len(stdout)]):
             *whole, _ = stdout[start:end].split(b"\n\xff")

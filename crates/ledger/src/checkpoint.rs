@@ -8,15 +8,15 @@
 //! range of inputs. The lines have a fixed length, and together fit into one sector, which a disk writes atomically.
 
 use crate::matching::digest_of;
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io;
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 use std::sync::LazyLock;
 use wq_base::disk::is_on_private_disk;
+use wq_base::output::stdout_file;
 use wq_base::system::boot_id;
 
-/// The last two fields are 0. Release 0.9.0 has the inode number and the size of its stdout there.
 const FIELDS: usize = 5;
 const DIGITS: usize = 20;
 const LINE_SIZE: usize = "done  \n".len() + 2 * DIGITS;
@@ -34,15 +34,22 @@ pub struct Checkpoint {
     machine: u64,
     /// The offset before which every success has its results on the disk.
     pub safe_end: u64,
+    /// The inode number of the file to which stdout was redirected, or 0.
+    pub stdout_inode: u64,
+    /// A size that this file has had between two outputs, and that includes those results.
+    pub stdout_size: u64,
 }
 
 impl Checkpoint {
-    /// Describes this machine.
+    /// Describes this machine and the present stdout.
     pub fn now(safe_end: u64) -> Self {
+        let stdout = stdout_file().and_then(|file| file.metadata().ok());
         Self {
             boot: *BOOT,
             machine: this_machine(),
             safe_end,
+            stdout_inode: stdout.as_ref().map_or(0, Metadata::ino),
+            stdout_size: stdout.as_ref().map_or(0, Metadata::size),
         }
     }
 
@@ -52,11 +59,13 @@ impl Checkpoint {
         file.read_exact_at(&mut header, 0).ok()?;
 
         let fields: Option<Vec<u64>> = header.chunks(LINE_SIZE).map(parse_field).collect();
-        let [boot, machine, safe_end, ..]: [u64; FIELDS] = fields?.try_into().ok()?;
+        let [boot, machine, safe_end, stdout_inode, stdout_size] = fields?.try_into().ok()?;
         Some(Self {
             boot,
             machine,
             safe_end,
+            stdout_inode,
+            stdout_size,
         })
     }
 
@@ -75,7 +84,13 @@ impl Checkpoint {
 
     /// Overwrites the header of `file`.
     pub fn write(&self, file: &File) -> io::Result<()> {
-        let fields = [self.boot, self.machine, self.safe_end, 0, 0];
+        let fields = [
+            self.boot,
+            self.machine,
+            self.safe_end,
+            self.stdout_inode,
+            self.stdout_size,
+        ];
         file.write_all_at(fields.map(format_field).concat().as_bytes(), 0)
     }
 

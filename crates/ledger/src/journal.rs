@@ -58,10 +58,9 @@ impl Journal {
         }
     }
 
-    /// Whether the machine has restarted since the last checkpoint of the job in `directory`.
-    pub fn predates_restart(directory: &Path) -> bool {
-        File::open(directory.join(FILE))
-            .is_ok_and(|file| Checkpoint::read_after_restart(&file, directory).is_some())
+    /// Returns the last checkpoint of the job in `directory`, if the machine has restarted since.
+    pub fn checkpoint_before_restart(directory: &Path) -> Option<Checkpoint> {
+        Checkpoint::read_after_restart(&File::open(directory.join(FILE)).ok()?, directory)
     }
 
     /// Applies the stored entries of the job in `directory` to `ledger`, and opens their file for appending. Each

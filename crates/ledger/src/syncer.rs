@@ -33,6 +33,8 @@ struct Log {
     /// The offset at which the last complete entry ends.
     end: u64,
     safe_end: u64,
+    /// The size of stdout at the last entry, when no output was being written.
+    stdout_size: u64,
 }
 
 struct Shared {
@@ -61,6 +63,7 @@ impl Syncer {
             file,
             end,
             safe_end,
+            stdout_size: stdout_size(),
         });
         let shared = Arc::new(Shared {
             results,
@@ -84,7 +87,10 @@ impl Syncer {
 
     /// Asks for a checkpoint that covers the entries before `end`, without waiting for it.
     pub fn on_append(&self, end: u64) {
-        lock(&self.shared.log).end = end;
+        let log = &mut *lock(&self.shared.log);
+        log.end = end;
+        log.stdout_size = stdout_size();
+
         let _ = self.requests.try_send(());
     }
 
@@ -161,7 +167,7 @@ impl Shared {
 
     fn take_checkpoint(&self) -> io::Result<()> {
         let _syncing = lock(&self.syncing);
-        let Some((file, checkpoint)) = self.due() else {
+        let Some((file, mut checkpoint)) = self.due() else {
             return Ok(());
         };
 
@@ -170,6 +176,7 @@ impl Shared {
             return Ok(());
         }
 
+        checkpoint.stdout_size = lock(&self.log).stdout_size;
         self.results.sync_files();
         self.commit(&file, checkpoint)
     }
@@ -221,4 +228,8 @@ impl ResultFiles {
             let _ = file.sync_data();
         }
     }
+}
+
+fn stdout_size() -> u64 {
+    rustix::fs::fstat(io::stdout()).map_or(0, |file| file.st_size.unsigned_abs())
 }

@@ -102,7 +102,7 @@ fn after_a_power_cut_only_inputs_whose_results_are_on_the_disk_count_as_done() {
 
 #[test]
 #[ignore = "needs root"]
-fn a_restart_removes_nothing_from_the_file_of_stdout() {
+fn a_restart_removes_no_data_from_the_file_of_stdout() {
     if !env::may_cut_power() {
         return;
     }

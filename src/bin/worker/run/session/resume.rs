@@ -135,7 +135,7 @@ fn is_in_directory(job: &Job, broker: &Broker) -> Result<bool, Fault> {
 
 /// Warns of what has happened to the job's directory, line and output since its last run.
 fn warn_about_changes(job: &Job, report: &Report) -> Result<(), Fault> {
-    power_cut::warn(job, report);
+    power_cut::recover(job, report);
     warn_about_changed_link(job, report);
     other_jobs::warn_if_superseded(job, report);
     destination::report_losses(job, job.read_ledger()?.totals(), report);

@@ -121,7 +121,7 @@ impl Call<'_> {
         report: &Report,
     ) {
         if !self.request.is_dry_run {
-            power_cut::warn(job, report);
+            power_cut::recover(job, report);
             destination::report_losses(job, ledger.totals(), report);
         }
         if let count @ 1.. = job.lost_successes(ledger) {
