@@ -68,7 +68,7 @@ proptest! {
         let (local, _) = results_of(&format!("worker run {job}"));
         let (remote, said) = results_of(&format!("run {} {job}", options.join(" ")));
 
-        let is_explained = remote.0 == Some(1) && said.contains("did not travel; add --");
+        let is_explained = remote.0 == Some(1) && said.contains("which did not travel; add --");
         prop_assert!(remote == local || is_explained, "{local:?}\n{remote:?}\n{said}");
     }
 }
