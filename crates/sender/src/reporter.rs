@@ -253,6 +253,7 @@ impl<'a> Reporter<'a> {
             Notice::Blocked(reason) => self.warn(&format!(
                 "the broker accepts no tasks for now ({reason}); waiting (--confirm-timeout)"
             )),
+            Notice::MayDrop(text) => self.warn(&text),
             Notice::Unblocked => self.note("the broker accepts tasks again"),
         }
     }

@@ -93,6 +93,14 @@ fn is_temporarily_unavailable(reply: &Reply) -> bool {
     reply.code == 404 && !PREFIXES.iter().any(|prefix| detail.starts_with(prefix))
 }
 
+/// Whether a `reply` with the code 403 says "queue 'Q' in vhost 'V' in exclusive use". The end may be cut off, but a
+/// reply about permissions starts differently.
+fn has_exclusive_consumer(reply: &Reply) -> bool {
+    let detail = reply.detail();
+    detail.starts_with("queue '")
+        && (detail.ends_with("in exclusive use") || detail.ends_with("..."))
+}
+
 /// Whether `reply` says that a queue already exists with other properties, without saying which property differs.
 pub fn is_unexplained_mismatch(reply: &Reply) -> bool {
     // LavinMQ, another AMQP broker, words the reply this way.
@@ -122,6 +130,10 @@ pub fn explain(reply: Reply) -> Fault {
     let reason = escape(reply.text.as_bytes());
 
     let (kind, message) = match reply.code {
+        403 if has_exclusive_consumer(&reply) => (
+            Kind::Lost,
+            format!("another program is the queue's exclusive consumer ({reason})"),
+        ),
         403 => (Kind::Refused, describe_access_refused(&reason)),
         404 if is_temporarily_unavailable(&reply) => (
             Kind::Lost,
@@ -218,6 +230,9 @@ fn describe_mismatch(mismatch: &Mismatch) -> String {
     // `current` is empty if the broker's error text does not include the current value.
     let state = match (argument.as_str(), current.as_str()) {
         ("durable", _) => "is not durable: its tasks would be lost when the broker stops".into(),
+        ("auto_delete", "true") => {
+            "is deleted with its tasks when its last consumer leaves (`auto_delete`)".into()
+        }
         ("x-queue-type", "") => "is of another type".into(),
         // RabbitMQ before 4.0 reports `none` for a queue declared without a type.
         ("x-queue-type", "none") => "is of type classic".into(),
@@ -233,9 +248,6 @@ fn describe_mismatch(mismatch: &Mismatch) -> String {
         }
         ("x-max-priority", "") => "give the --max-priority that it was created with".into(),
         ("x-max-priority", current) => format!("use --max-priority {current}"),
-        (name, _) if name.starts_with("x-") => {
-            "use --no-declare to use it as it is, or another name with --queue".into()
-        }
         _ => "use another name with --queue, or delete that queue first".into(),
     };
 

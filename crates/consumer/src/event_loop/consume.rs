@@ -172,10 +172,9 @@ impl EventLoop<'_> {
         let (channel, known) = connection.open_channel()?;
         self.queue_type = connection.queue_type();
 
-        if known.was_created && !self.config.core.is_simulated && !self.core.has_consumed() {
-            let queue = &self.config.queue.name;
-            self.reporter
-                .note(&format!("created queue `{queue}`, which did not exist"));
+        if !self.has_described_queue {
+            self.has_described_queue = true;
+            self.describe_queue(&known);
         }
 
         self.input(connection.opened(&known));

@@ -57,6 +57,7 @@ pub(crate) struct EventLoop<'a> {
     reconnector: Reconnector,
     /// The work queue's actual type, as far as it is known.
     queue_type: Option<QueueType>,
+    has_described_queue: bool,
     publishing: Publishing,
     peers: Peers,
     rate_limiter: Option<RateLimiter>,
@@ -114,6 +115,7 @@ impl<'a> EventLoop<'a> {
             executor,
             reconnector: Reconnector::new(connector.clone()),
             queue_type: queue.queue_type,
+            has_described_queue: false,
             publishing: Publishing::new(config, outbox.clone()),
             peers: Peers::new(
                 &config.core.worker_id,

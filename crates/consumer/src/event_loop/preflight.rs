@@ -10,7 +10,7 @@ use wq_amqp::Connection;
 use wq_base::{Fault, Kind};
 use wq_observer::completion::check_may_watch;
 use wq_queue::queues::{
-    Auxiliary, Declare, Destination, inspect, inspect_briefly, version_warning,
+    Auxiliary, Declare, Destination, KnownQueue, inspect, inspect_briefly, version_warning,
 };
 
 /// A queue with more tasks than this probably holds a real job rather than the tutorial's examples.
@@ -41,6 +41,28 @@ impl EventLoop<'_> {
             self.warn_about_missing_queues(connection)?;
         }
         Ok(())
+    }
+
+    /// Tells the user what may be unexpected about the declared queue.
+    pub(super) fn describe_queue(&mut self, known: &KnownQueue) {
+        let Config { queue, core, .. } = self.config;
+        let name = &queue.name;
+
+        if known.was_created && !core.is_simulated {
+            self.reporter
+                .note(&format!("created queue `{name}`, which did not exist"));
+        }
+        if let Some(text) = known.loss_warning(queue) {
+            self.reporter.warn(&text);
+        }
+
+        let delays_retries = !core.is_simulated && !core.policy.retry_delays().is_empty();
+        if delays_retries && known.refuses_when_full() {
+            self.reporter.note(&format!(
+                "queue `{name}` refuses tasks while it is full (`x-overflow`); a retry that is due then arrives \
+                 minutes later, and is not counted meanwhile"
+            ));
+        }
     }
 
     /// Tells the worker's state machine if the job has delay queues (which hold retries and delayed tasks). If so,

@@ -317,7 +317,7 @@ impl ConfirmHandler<Payload> for Relay {
             Notice::Blocked(why) => {
                 format!("the broker accepts no messages for now ({why}); {SUBJECT} are waiting")
             }
-            Notice::Lost { .. } | Notice::Unblocked => return,
+            Notice::Lost { .. } | Notice::Unblocked | Notice::MayDrop(_) => return,
         };
         self.outbox.warn(warning);
     }

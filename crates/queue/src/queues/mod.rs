@@ -5,6 +5,7 @@ mod cancelled;
 mod destination;
 mod durability;
 mod ensure;
+mod existing;
 mod hint;
 mod index;
 mod lock;

@@ -1,13 +1,12 @@
 //! The work queue's settings, and how `new_task` and `worker` declare it.
 
+use super::existing;
 use super::name::QueueName;
 use super::queue_type::QueueType;
-use super::request::{
-    DeclareMode, DeclareRequest, Requester, Stop, Thoroughness, is_new, mismatch, try_declare,
-};
+use super::request::{DeclareMode, Requester, Stop, Thoroughness, is_new, mismatch, try_declare};
 use wq_amqp::{BrokerVersion, Channel, Connection, QueueArguments};
+use wq_base::Fault;
 use wq_base::refusal::is_unexplained_mismatch;
-use wq_base::{Fault, Kind};
 
 /// Whether queues are declared (`--no-declare`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,24 +43,9 @@ impl WorkQueue {
         arguments
     }
 
-    /// If `fault` says that the existing queue has a type or priorities that the user has left open, returns the
-    /// queue's type.
-    fn adoptable_type(&self, fault: &Fault) -> Option<String> {
-        let mismatch = mismatch(fault)?;
-        let may_be_classic = self.queue_type != Some(QueueType::Quorum);
-
-        match mismatch.argument.as_str() {
-            "x-queue-type" if self.queue_type.is_none() => Some(mismatch.current),
-            "x-max-priority" if self.max_priority.is_none() && may_be_classic => {
-                Some(QueueType::Classic.name().to_owned())
-            }
-            _ => None,
-        }
-    }
-
-    /// Declares the work queue. If it already exists with another type, it is used as it is, unless the user required a
-    /// type. Both types must work because RabbitMQ's tutorials use the same queue, and declared it without a type until
-    /// March 2026 and as `quorum` since then.
+    /// Declares the work queue. An existing queue is used as it is, unless it contradicts these settings. Both types must
+    /// work because RabbitMQ's tutorials use the same queue, and declared it without a type until March 2026 and as
+    /// `quorum` since then.
     pub(super) fn ensure(
         &self,
         thoroughness: Thoroughness,
@@ -81,7 +65,14 @@ impl WorkQueue {
 
         let known = match try_declare(request, name, mode)? {
             None => self.detect_type(request)?,
-            Some(refusal) => self.adopt_after_refusal(refusal, request)?,
+            Some(refusal) if self.queue_type.is_none() && refuses_priorities(&refusal) => {
+                let classic = Self {
+                    queue_type: Some(QueueType::Classic),
+                    ..self.clone()
+                };
+                return classic.ensure(Thoroughness::Thorough, request);
+            }
+            Some(refusal) => existing::adopt(self, refusal, request)?,
         };
 
         let is_on_disk = !is_new || known.queue_type == Some(QueueType::Classic);
@@ -90,27 +81,6 @@ impl WorkQueue {
             may_be_unsynced: !is_on_disk,
             ..known
         })
-    }
-
-    /// Uses the existing queue as it is, if the reason for the broker's `refusal` is a setting that the user has left
-    /// open. Otherwise fails with `refusal`.
-    fn adopt_after_refusal(
-        &self,
-        refusal: Fault,
-        request: &mut Requester<'_>,
-    ) -> Result<KnownQueue, Stop> {
-        let Some(actual_type) = self.adoptable_type(&refusal) else {
-            return Err(Stop::Refused(refusal));
-        };
-        if !actual_type.is_empty() {
-            return self.adopt(&actual_type, request);
-        }
-
-        // With a long queue name, the broker's error text is cut off before the type, so try both types.
-        match self.adopt(QueueType::Quorum.name(), request) {
-            Err(Stop::Refused(_)) => self.adopt(QueueType::Classic.name(), request),
-            adopted => adopted,
-        }
     }
 
     /// Finds the type of a queue that was declared successfully.
@@ -151,46 +121,6 @@ impl WorkQueue {
         }
     }
 
-    /// Uses the existing queue, whose type is `type_name`. Fails if it is a stream, or if it differs in anything
-    /// but optional `x-` arguments.
-    fn adopt(&self, type_name: &str, request: &mut Requester<'_>) -> Result<KnownQueue, Stop> {
-        let name = self.name.as_str();
-        if type_name == "stream" {
-            let text = format!(
-                "queue `{}` is a stream, which keeps its messages and cannot serve as a work \
-                 queue; use another name with --queue",
-                self.name
-            );
-            return Err(Stop::Refused(Fault::new(Kind::Queue, text)));
-        }
-
-        let adopted = KnownQueue {
-            queue_type: QueueType::named(type_name),
-            is_declared: true,
-            ..KnownQueue::default()
-        };
-
-        // Redeclaring with the actual type reveals whether the queue is durable.
-        let arguments = self.arguments().with_text("x-queue-type", type_name);
-        let Some(refusal) = try_declare(request, name, DeclareMode::Declare(arguments))? else {
-            return Ok(adopted);
-        };
-
-        let differing = mismatch(&refusal).map(|found| found.argument);
-        let is_tolerable = differing
-            .is_some_and(|argument| argument.starts_with("x-") && argument != "x-queue-type");
-        if !is_tolerable {
-            return Err(Stop::Refused(refusal));
-        }
-
-        // The queue has further arguments, such as a delivery limit: use it unchanged.
-        request(DeclareRequest::new(name, DeclareMode::Passive))?;
-        Ok(KnownQueue {
-            has_unknown_arguments: true,
-            ..adopted
-        })
-    }
-
     /// Opens a channel and, unless `--no-declare` is given, declares the queue.
     pub fn open(&self, connection: &mut Connection) -> Result<(Channel, KnownQueue), Fault> {
         let mut channel = Some(connection.channel()?);
@@ -216,6 +146,16 @@ impl WorkQueue {
         };
         Ok((channel, known))
     }
+}
+
+/// Whether the broker cannot create the queue with `x-max-priority`, because the vhost's default type is not classic.
+fn refuses_priorities(refusal: &Fault) -> bool {
+    let reply = refusal.reply();
+    reply.is_some_and(|reply| {
+        reply
+            .text
+            .starts_with("PRECONDITION_FAILED - invalid arg 'x-max-priority'")
+    })
 }
 
 /// Returns a message that explains why `--priority` has no effect on this queue and broker, or `None` if it works.
@@ -248,6 +188,8 @@ pub struct KnownQueue {
     pub queue_type: Option<QueueType>,
     /// Whether the queue may have arguments that this process did not declare.
     pub has_unknown_arguments: bool,
+    /// Those of such arguments that the broker has revealed.
+    pub found_arguments: QueueArguments,
     /// Whether this declaration created the work queue.
     pub was_created: bool,
     /// Whether the queue is so new that it may not be on disk yet, and could be lost if the broker is killed.

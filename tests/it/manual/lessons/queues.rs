@@ -25,7 +25,11 @@ fn lesson_9_a_queue_with_other_properties_is_refused() {
             &["--queue-type", "quorum"],
             "exists and ",
         ),
-        (Kind::Full(3), &[], "use --no-declare to use it as it is"),
+        (
+            Kind::Full(3),
+            &["--queue-type", "quorum"],
+            "is of type classic",
+        ),
     ] {
         refuse_both(&Admin::with_queue(broker, "differs", kind), options, why);
     }

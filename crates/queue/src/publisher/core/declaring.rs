@@ -2,12 +2,10 @@
 
 use super::Core;
 use super::connection::ConnectionPhase;
-use super::io::{Content, DeclaredBy, PublisherAction, Scope};
+use super::io::{Content, DeclaredBy, Notice, PublisherAction, Scope};
 use super::route::{QueueState, Route, WORK_ROUTE};
 use super::throttle::Refusal;
-use crate::queues::{
-    Declare, Destination, KnownQueue, NEW_QUEUE_SYNC_TIME, QueueType, Stop, Thoroughness,
-};
+use crate::queues::{Declare, Destination, KnownQueue, NEW_QUEUE_SYNC_TIME, Stop, Thoroughness};
 use std::ops::Range;
 use std::time::Instant;
 use wq_base::Fault;
@@ -126,11 +124,12 @@ impl<P: Content> Core<P> {
             self.pause_until_on_disk(index, now);
         }
 
-        // The type decides whether the queue has priorities, unless it is a classic queue with arguments of its own.
-        let is_telling = |queue_type: &QueueType| {
-            *queue_type == QueueType::Quorum || !queue.has_unknown_arguments
-        };
-        if let Some(queue_type) = queue.queue_type.filter(is_telling) {
+        if let Some(text) = queue.loss_warning(&self.config.work) {
+            self.notify(Notice::MayDrop(text));
+        }
+
+        // The type decides whether `--priority` works, unless the queue has priorities of its own.
+        if let (Some(queue_type), false) = (queue.queue_type, queue.has_own_priorities()) {
             self.outbox
                 .push_back(PublisherAction::QueueTypeDetected(queue_type));
         }

@@ -145,7 +145,7 @@ pub enum Scope {
     Destination,
 }
 
-/// A temporary condition to report while publishing continues.
+/// A condition to report while publishing continues.
 #[derive(Debug)]
 pub enum Notice {
     /// The connection was lost, and the in-flight messages will be republished.
@@ -168,6 +168,8 @@ pub enum Notice {
     Blocked(String),
     /// The broker accepts messages again.
     Unblocked,
+    /// The work queue has arguments with which the broker may drop tasks, as this warning says.
+    MayDrop(String),
 }
 
 /// The content of a message that can be published: a body and its properties.

@@ -71,7 +71,7 @@ fn a_work_queue_is_used_with_the_type_that_it_has() {
         Ok(()),
     ];
     let (requested, known) = request(&Destination::Work, replies.into());
-    assert_eq!(requested, "look declare declare look");
+    assert_eq!(requested, "look declare declare declare");
     let known = known.unwrap();
     assert_eq!(known.queue_type, Some(QueueType::Quorum));
     assert!(known.has_unknown_arguments && !known.may_be_unsynced);
@@ -100,4 +100,19 @@ fn dead_letters_go_to_any_existing_durable_queue() {
     assert!(!known.unwrap().may_be_unsynced);
     let (_, known) = request(&dead, vec![Ok(()), differs("durable", "false")]);
     assert!(known.is_err());
+}
+
+#[test]
+fn a_value_that_is_cut_off_ends_the_search_with_an_unknown_type() {
+    let cut_off = || {
+        refused(
+            406,
+            "PRECONDITION_FAILED - inequivalent arg 'x-expires' for queue 'q...",
+        )
+    };
+    let (_, known) = request(&Destination::Work, vec![Ok(()), cut_off(), cut_off()]);
+
+    let known = known.unwrap();
+    assert_eq!(known.queue_type, None);
+    assert!(known.has_unknown_arguments);
 }

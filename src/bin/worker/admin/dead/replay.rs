@@ -43,7 +43,7 @@ pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Re
     let mut replay = Replay::new(config, letters, report);
 
     // The publisher pulls the dead letters from `replay`, which acknowledges each once its task is confirmed.
-    let mut core = Core::new(publisher_config(session.work_queue()), Instant::now());
+    let mut core = Core::new(publisher_config(config.queue.clone()), Instant::now());
     core.prepare(&Destination::Work);
     let (mut core, publish_result) =
         Driver::new(session.connector().clone(), core, &mut replay).run();
@@ -298,6 +298,7 @@ impl ConfirmHandler<Replayed> for Replay<'_> {
             Notice::Blocked(why) => {
                 format!("the broker accepts no messages for now ({why}); waiting")
             }
+            Notice::MayDrop(text) => text,
             Notice::Unblocked => return,
         });
     }

@@ -8,10 +8,9 @@ use std::time::{Duration, Instant, SystemTime};
 use wq_amqp::connector::{Connector, RetryFor};
 use wq_amqp::{BrokerVersion, Channel, Connection, Declared, Properties};
 use wq_base::output::Report;
-use wq_base::refusal::Mismatch;
 use wq_base::{Fault, Kind, jittered};
 use wq_observer::observe::readers;
-use wq_queue::queues::{Declare, Destination, QueueName, QueueType, WorkQueue, inspect};
+use wq_queue::queues::{Declare, Destination, QueueName, QueueType, inspect};
 
 /// How long the connection stays open after a signal, so that the broker can confirm replayed tasks
 /// and the dead letters can be acknowledged or requeued.
@@ -167,32 +166,6 @@ impl<'a> Session<'a> {
         let may_declare = self.channel.is_some() && self.config.queue.declare == Declare::Yes;
         self.connection.version() >= FIRST_WITH_FREE_REQUEUES
             || (may_declare && self.connection.share().channel().is_ok_and(is_classic))
-    }
-
-    /// Returns the settings of the work queue for a replay. If the queue exists with arguments that the user has not
-    /// given, such as priorities or a length limit, declaring it would fail, so the queue is used without a
-    /// declaration.
-    pub(super) fn work_queue(&self) -> WorkQueue {
-        let mut work = self.config.queue.clone();
-        if work.declare == Declare::No || work.max_priority.is_some() {
-            return work;
-        }
-
-        // Only a mismatch of arguments matters here. Any other fault recurs when the publisher declares the queue.
-        let mut connection = self.connection.share();
-        let exists = matches!(inspect(&mut connection, work.name.as_str()), Ok(Some(_)));
-        let fault = if exists {
-            work.open(&mut connection).err()
-        } else {
-            None
-        };
-        let mismatch = fault.and_then(|fault| Mismatch::parse(&fault.reply()?.text));
-
-        let is_optional = |name: &str| name.starts_with("x-") && name != "x-queue-type";
-        if mismatch.is_some_and(|found| is_optional(&found.argument)) {
-            work.declare = Declare::No;
-        }
-        work
     }
 
     pub(super) fn has_readers(&self) -> Result<bool, Fault> {

@@ -181,6 +181,7 @@ impl Harness {
                     Notice::Refused { .. } => "refused",
                     Notice::Blocked(_) => "blocked",
                     Notice::Unblocked => "unblocked",
+                    Notice::MayDrop(_) => "may drop",
                 }),
                 PublisherAction::GiveUp(_) => GiveUp,
             };
