@@ -11,11 +11,11 @@ use std::fs;
 use std::io::{self, Write as _};
 use std::path::Path;
 use wq_base::output::stdout_fault;
-use wq_base::{ExitCode, Fault, Kind};
+use wq_base::{ExitCode, Fault, Kind, stdio};
 
 /// Writes the completion script or manual page that `what` selects to stdout.
 pub(super) fn print<C: CommandLine>(what: Generate) -> Result<ExitCode> {
-    let written = text::<C>(what).and_then(|text| io::stdout().write_all(text.as_bytes()));
+    let written = text::<C>(what).and_then(|text| stdio::stdout().write_all(text.as_bytes()));
     written.map_err(|error| stdout_fault(&error))?;
     Ok(ExitCode::DONE)
 }

@@ -9,7 +9,7 @@ use clap::{Arg, ArgMatches, Command, Error};
 use std::ffi::OsString;
 use std::io::{self, Write as _};
 use std::process;
-use wq_base::{escape, redact};
+use wq_base::{escape, redact, stdio};
 
 /// The hyphen, and the dashes that web pages replace it with.
 const DASHES: [char; 4] = ['-', '\u{2013}', '\u{2014}', '\u{2212}'];
@@ -63,7 +63,7 @@ fn exit_with_help_or_error<P: CommandLine>(
     if error.kind() == ErrorKind::DisplayHelp {
         // Parse again with the command that is laid out for help. clap returns the help text as an error.
         let help = command_for_help::<P>(arguments).try_get_matches_from(arguments);
-        help.err().unwrap_or(error).exit();
+        exit_with(&help.err().unwrap_or(error), arguments);
     }
 
     exit_with(&clarified::<P>(error, command, arguments), arguments)
@@ -76,10 +76,17 @@ fn exit_with(error: &Error, arguments: &[OsString]) -> ! {
     let is_plain = text.lines().all(|line| escape(line.as_bytes()) == line);
     let secrets = secrets(arguments);
 
-    if error.use_stderr() && (!is_plain || !secrets.is_empty()) {
+    // clap's own printing would not wait for a non-blocking stream.
+    if error.use_stderr()
+        && (!is_plain || !secrets.is_empty() || stdio::is_nonblocking(io::stderr()))
+    {
         let text = redact(text, &secrets);
         let lines = text.lines().map(|line| escape(line.as_bytes()) + "\n");
-        let _ = io::stderr().write_all(lines.collect::<String>().as_bytes());
+        let _ = stdio::stderr().write_all(lines.collect::<String>().as_bytes());
+        process::exit(error.exit_code());
+    }
+    if !error.use_stderr() && stdio::is_nonblocking(io::stdout()) {
+        let _ = stdio::stdout().write_all(text.as_bytes());
         process::exit(error.exit_code());
     }
     error.exit()

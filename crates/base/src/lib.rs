@@ -4,6 +4,7 @@
 //! are printed.
 //!
 //! - [`output`]: text, JSON events and progress bars.
+//! - [`stdio`]: the standard streams, through which all input and output must go.
 //! - [`terms`]: the words that differ between messages about a queue and messages about a job.
 //! - [`stderr`]: finds the line of a command's stderr that explains a failure.
 //! - [`refusal`]: explains the broker's error replies.
@@ -30,6 +31,7 @@ pub mod private_broker;
 pub mod refusal;
 mod signals;
 pub mod stderr;
+pub mod stdio;
 pub mod system;
 pub mod terms;
 mod text;

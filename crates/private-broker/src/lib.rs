@@ -53,7 +53,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use wq_base::disk::has_room;
 use wq_base::output::{Report, stdout_fault};
 use wq_base::private_broker::is_running;
-use wq_base::{ExitCode, Fault, Kind};
+use wq_base::{ExitCode, Fault, Kind, stdio};
 
 /// How long a broker keeps running.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -103,7 +103,7 @@ fn start_and_print_url(listen: Option<&Listen>, report: &mut Report) -> Result<(
         ));
     }
 
-    writeln!(io::stdout(), "{}", state.url()).map_err(|error| stdout_fault(&error))?;
+    writeln!(stdio::stdout(), "{}", state.url()).map_err(|error| stdout_fault(&error))?;
     Ok(())
 }
 

@@ -9,11 +9,11 @@ use memchr::memrchr;
 use serde_json::json;
 use std::io::{self, Write};
 use std::mem;
-use wq_base::Fault;
 use wq_base::job_control::waiting_line;
 use wq_base::output::marked::{Piece, Splitter, Tag};
 use wq_base::output::{Report, SpillBuffer, Totals};
 use wq_base::terms::{TASK, TERMINATES};
+use wq_base::{Fault, stdio};
 use wq_slots::sink;
 
 /// The maximum number of bytes of a worker's stdout or stderr that are buffered in memory while waiting for the end of
@@ -208,7 +208,7 @@ impl<'a> Output<'a> {
 
     /// Completes an unterminated line on stderr.
     pub(crate) fn close_line(&mut self) {
-        let _ = self.stderr.close_line(io::stderr());
+        let _ = self.stderr.close_line(stdio::stderr());
     }
 
     /// Prints `text` and a JSON event to say that `host` has not started, has gone silent, is lost or has returned.
@@ -409,7 +409,7 @@ impl<'a> Output<'a> {
             }
             // The error is ignored, because a failure to write to stderr cannot be reported anywhere.
             Stream::Stderr => {
-                let write = || self.stderr.write(io::stderr(), &start, &bytes);
+                let write = || self.stderr.write(stdio::stderr(), &start, &bytes);
                 let _ = self.report.bar().suspend(write);
             }
         }

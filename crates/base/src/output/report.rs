@@ -4,12 +4,13 @@ use super::color::{Color, style_of};
 use super::marked::{MARK_VARIABLE, Tag};
 use super::progress::{JobBar, fresh_line};
 use super::{is_stdout_piped, stdout_fault, to_line, wrap};
+use crate::stdio;
 use crate::{Fault, Kind, escape, redact};
 use anstyle::{AnsiColor, Style};
 use console::Term;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
-use std::io::{self, IsTerminal as _, StdoutLock, Write as _};
+use std::io::{self, IsTerminal as _, Write as _};
 use std::time::SystemTime;
 
 /// The output format of events.
@@ -100,8 +101,8 @@ impl Report {
     }
 
     /// Calls `write` with the locked stdout, and hides the progress display if it could garble that output.
-    pub fn on_stdout<T>(&self, write: impl FnOnce(&mut StdoutLock<'static>) -> T) -> T {
-        let write = || write(&mut io::stdout().lock());
+    pub fn on_stdout<T>(&self, write: impl FnOnce(&mut stdio::Stdout) -> T) -> T {
+        let write = || write(&mut stdio::stdout());
         if self.is_piped {
             self.bar.rule_out();
         }
@@ -230,7 +231,7 @@ impl Report {
 
         let announce = |tag| {
             // An error is ignored here, because `write` reports a failure of stdout itself.
-            let _ = writeln!(io::stdout(), "{}", self.tagged(tag, ""));
+            let _ = writeln!(stdio::stdout(), "{}", self.tagged(tag, ""));
             self.tell_launcher(tag, "");
         };
 
@@ -344,7 +345,7 @@ impl Report {
     /// Writes `line` to stderr in a single call, so that no other process's output lands inside the line.
     fn write_to_stderr(&self, line: String) {
         // A failure to write to stderr cannot be reported.
-        let write = || drop(io::stderr().write_all((line + "\n").as_bytes()));
+        let write = || drop(stdio::stderr().write_all((line + "\n").as_bytes()));
         self.bar.suspend(write);
     }
 }

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use wq_base::stdio::Blocking;
 use wq_base::{lock, milliseconds, now_ms};
 
 /// How long a pipe must be silent before the lines that are held back for a group are sent.
@@ -99,7 +100,7 @@ impl PipeReader {
     /// the pipe counts too. It counts only after [`MAX_SILENCE`], in which the caller can pass on what it holds.
     fn read_data(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let began_ms = now_ms();
-        let size = self.file.read(buffer)?;
+        let size = Blocking(&self.file).read(buffer)?;
 
         let is_recent = |emptied_ms| began_ms < emptied_ms + milliseconds(MAX_SILENCE);
         if size < buffer.len() && !self.emptied_ms.is_some_and(is_recent) {

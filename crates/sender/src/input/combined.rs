@@ -7,6 +7,7 @@ use super::record::{Chunk, EmptyRecords, ListRecord, READ_SIZE, Reader};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{io, iter};
+use wq_base::stdio::Blocking;
 use wq_base::{Fault, Kind};
 
 /// The maximum number of lines in a file whose lines are combined with those of another list. The limit exists because
@@ -92,7 +93,7 @@ fn load(
     empty: EmptyRecords,
     remarks: &mut Chunk,
 ) -> io::Result<Values> {
-    let mut reader = LineReader::new(open_list_file(path)?, separator, empty);
+    let mut reader = LineReader::new(Blocking(open_list_file(path)?), separator, empty);
     let mut values = Values::new();
     let mut bytes = 0;
 

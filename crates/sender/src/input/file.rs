@@ -5,6 +5,7 @@ use crate::bounded_line::MAX_LINE;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
+use wq_base::stdio::Blocking;
 use wq_base::{Fault, Kind};
 
 pub(super) fn is_stdin(path: &Path) -> bool {
@@ -32,7 +33,11 @@ pub(super) fn open_list_file(path: &Path) -> io::Result<File> {
 pub(crate) fn read_body(path: &Path) -> Result<Vec<u8>, Fault> {
     let mut body = Vec::new();
     let size = open(path)
-        .and_then(|file| file.take(MAX_LINE as u64 + 1).read_to_end(&mut body))
+        .and_then(|file| {
+            Blocking(file)
+                .take(MAX_LINE as u64 + 1)
+                .read_to_end(&mut body)
+        })
         .map_err(|error| read_error(path, error))?;
 
     if size > MAX_LINE {

@@ -10,6 +10,7 @@ use super::record::{Chunk, EmptyRecords, Reader};
 use crate::joblog::{LoggedTasks, list_mismatch};
 use crate::sent_log::SentBodies;
 use crossbeam_channel::{Receiver, Sender, bounded};
+use wq_base::stdio::Blocking;
 use wq_base::{Fault, Kind, escape, spawn};
 use wq_queue::barrier::{PipeReader, PipeWatch, pipe_name};
 
@@ -274,7 +275,7 @@ fn open_reader(
     let watched = |file: File| -> Box<dyn Read + Send> {
         match pipe {
             Some(watch) => Box::new(PipeReader::new(file, watch)),
-            None => Box::new(file),
+            None => Box::new(Blocking(file)),
         }
     };
 

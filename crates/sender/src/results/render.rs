@@ -7,7 +7,7 @@ use std::fs;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use wq_base::output::{Fields, Report, Tagger, insert_body, insert_bytes};
-use wq_base::{Fault, escape, milliseconds};
+use wq_base::{Fault, escape, milliseconds, stdio};
 use wq_queue::task::TaskBody;
 
 /// The maximum number of characters of a task's body that a warning quotes to identify the task.
@@ -53,8 +53,8 @@ impl ResultFormat {
         let tag = tag.as_deref();
 
         // A failure to write stderr cannot be reported anywhere.
-        let _ = write_tagged(io::stderr().lock(), result.stderr.as_bytes(), tag);
-        if let Err(error) = write_tagged(io::stdout().lock(), &result.stdout, tag) {
+        let _ = write_tagged(stdio::stderr(), result.stderr.as_bytes(), tag);
+        if let Err(error) = write_tagged(stdio::stdout(), &result.stdout, tag) {
             report.output_failed(&error);
         }
     }

@@ -150,6 +150,7 @@ impl OutputPlan {
             && self.logs.is_none()
             && (self.is_terminal || !self.prints_lines)
             && !self.has_lost_terminal()
+            && !self.destination.is_nonblocking_pipe()
     }
 
     /// Whether the worker reads a command's stdout from a pipe and prints it at once.

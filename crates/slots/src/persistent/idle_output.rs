@@ -3,8 +3,9 @@
 use super::program::Sink;
 use super::second_reply::SecondReplyDetector;
 use crate::config::Protocol;
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use std::rc::Rc;
+use wq_base::stdio;
 
 /// Receives the output of an idle persistent command. It forwards log output to the worker's stderr, and detects any
 /// stdout that breaks the protocol.
@@ -36,6 +37,6 @@ impl Sink for IdleOutput {
     }
 
     fn stderr(&mut self, bytes: &[u8]) {
-        let _ = io::stderr().write_all(bytes);
+        let _ = stdio::stderr().write_all(bytes);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::io::{self, IsTerminal as _, Write};
 use wq_base::output::{Report, SpillBuffer};
+use wq_base::stdio;
 
 /// One of the worker's own output streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +30,15 @@ impl OutputStream {
         }
     }
 
+    /// Whether the stream is a pipe or socket on which a command's write would fail instead of waiting.
+    pub fn is_nonblocking_pipe(self) -> bool {
+        let is_nonblocking = match self {
+            Self::Stdout => stdio::is_nonblocking(io::stdout()),
+            Self::Stderr => stdio::is_nonblocking(io::stderr()),
+        };
+        is_nonblocking && !self.is_terminal()
+    }
+
     pub fn write(self, bytes: &[u8]) -> io::Result<()> {
         self.write_with(|to| to.write_all(bytes).and_then(|()| to.flush()))
     }
@@ -39,9 +49,9 @@ impl OutputStream {
 
     fn write_with(self, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
         match self {
-            Self::Stdout => write(&mut io::stdout().lock()),
+            Self::Stdout => write(&mut stdio::stdout()),
             // An error in writing to stderr is ignored, because it cannot be reported anywhere.
-            Self::Stderr => write(&mut io::stderr().lock()).or(Ok(())),
+            Self::Stderr => write(&mut stdio::stderr()).or(Ok(())),
         }
     }
 }

@@ -7,11 +7,11 @@ pub use args::{CommandArgs, HOST_LIST_TIP, RemoteArgs, WorkerArgs, workdir};
 mod args;
 
 use std::env;
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use wq_amqp::connector::RetryFor;
 use wq_base::output::marked::Tag;
 use wq_base::output::{Report, stdout_fault};
-use wq_base::{ExitCode, Fault, Kind, quoted};
+use wq_base::{ExitCode, Fault, Kind, quoted, stdio};
 use wq_consumer::core::Ack;
 use wq_consumer::{Consumer, Role};
 use wq_slots::sink::OutcomeSink;
@@ -169,6 +169,6 @@ fn dry_run(command: &TaskCommand, body: &[u8], report: &Report) -> anyhow::Resul
     if command.reads_body() {
         report.note("the command gets the task's body on stdin");
     }
-    writeln!(io::stdout(), "{}", words.join(" ")).map_err(|error| stdout_fault(&error))?;
+    writeln!(stdio::stdout(), "{}", words.join(" ")).map_err(|error| stdout_fault(&error))?;
     Ok(ExitCode::DONE)
 }

@@ -9,6 +9,7 @@ use serde_json::json;
 use std::time::{Duration, UNIX_EPOCH};
 use std::{io, thread};
 use wq_base::output::{Fields, Report};
+use wq_base::stdio::Blocking;
 use wq_base::{Fault, Kind, counted, escape, interruptible};
 use wq_observer::requests::Survey;
 use wq_queue::control::stream::Change;
@@ -203,7 +204,9 @@ fn collect_ids(config: &Config, mut arguments: Vec<String>) -> Result<IdList, Fa
     let mut ids = IdList::default();
     if arguments.iter().any(|argument| argument == "-") {
         arguments.retain(|argument| argument != "-");
-        ids = interruptible(config.interrupt(), || id_list::read(io::stdin().lock()))?;
+        ids = interruptible(config.interrupt(), || {
+            id_list::read(io::BufReader::new(Blocking(io::stdin())))
+        })?;
     }
 
     for id in &arguments {

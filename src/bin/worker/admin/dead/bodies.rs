@@ -5,9 +5,9 @@ use super::letters::Purpose;
 use super::pending::note_pending_retries;
 use super::session::Session;
 use crate::admin::config::Config;
-use std::io::{self, Write as _};
+use std::io::Write as _;
 use wq_base::output::{Report, stdout_fault};
-use wq_base::{BOM, Fault, Kind, counted, escape};
+use wq_base::{BOM, Fault, Kind, counted, escape, stdio};
 use wq_queue::task::{TRACE_CONTEXT, Task, headers};
 
 /// The byte that ends each task body in the output of `worker dead list --bodies`.
@@ -57,7 +57,7 @@ pub fn list_bodies(
             }
         }
 
-        let mut stdout = io::stdout();
+        let mut stdout = stdio::stdout();
         let written =
             letters.with_bar_hidden(|| stdout.write_all(&list).and_then(|()| stdout.flush()));
         written.map_err(|error| stdout_fault(&error))?;

@@ -13,7 +13,7 @@ use std::time::Duration;
 use wq_base::output::{Fields, Report, stdout_fault};
 use wq_base::stderr::visible_lines;
 use wq_base::terms::{TASK, Term};
-use wq_base::{Fault, Kind, counted, escape, interruptible, now_ms};
+use wq_base::{Fault, Kind, counted, escape, interruptible, now_ms, stdio};
 use wq_observer::observe::history_reader::Gap;
 use wq_observer::requests::{RunningTask, WorkerStatus};
 use wq_queue::history::{Attempt, Header, Outcome, RecordedBody};
@@ -349,7 +349,7 @@ fn copy_to_stdout(path: &str, other_host: Option<&str>) -> Result<(), Fault> {
     };
     let mut file = open(path).map_err(unreadable)?;
 
-    let mut stdout = io::stdout();
+    let mut stdout = stdio::stdout();
     let mut buffer = vec![0; 64 << 10];
     loop {
         let written = match file.read(&mut buffer).map_err(unreadable)? {

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::io;
 use wq_base::output::{Report, stdout_fault};
 use wq_base::stderr::error_line;
-use wq_base::{Fault, escape};
+use wq_base::{Fault, escape, stdio};
 use wq_queue::history::{Attempt, Header};
 
 const COLUMNS: [&str; 15] = [
@@ -98,14 +98,14 @@ pub fn list_csv(config: &Config, filter: &Filter, report: &mut Report) -> Result
 fn write(rows: &[Row], last_attempts: &LastAttempts) -> io::Result<()> {
     let mut writer = WriterBuilder::new()
         .quote_style(QuoteStyle::NonNumeric)
-        .from_writer(io::stdout().lock());
+        .from_writer(stdio::stdout());
     let unwrapped = |error: csv::Error| match error.into_kind() {
         csv::ErrorKind::Io(error) => error,
         other => io::Error::other(format!("{other:?}")),
     };
 
     // The header bypasses the CSV writer, which would quote the names, because scripts compare it literally.
-    io::Write::write_all(&mut io::stdout(), (COLUMNS.join(",") + "\n").as_bytes())?;
+    io::Write::write_all(&mut stdio::stdout(), (COLUMNS.join(",") + "\n").as_bytes())?;
     for row in rows {
         let mut cells: Vec<_> = row.cells.iter().collect();
         let is_last = last_attempts.contains(row);

@@ -7,7 +7,7 @@ use std::env;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::Path;
 use wq_base::output::stdout_fault;
-use wq_base::{ExitCode, Fault, Kind, escape};
+use wq_base::{ExitCode, Fault, Kind, escape, stdio};
 use wq_files::output_file::{OutputSettings, Target};
 use wq_sender::ListRecord;
 use wq_template::{CommandDisplay, Input};
@@ -91,9 +91,9 @@ fn print_command(display: &CommandDisplay, record: &ListRecord) -> Result<(), Fa
     for line in text.split(|byte| *byte == b'\n') {
         // Control characters are escaped on a terminal. Elsewhere they stay, because a shell may run this output.
         let written = if is_terminal {
-            writeln!(io::stdout(), "{}", escape(line))
+            writeln!(stdio::stdout(), "{}", escape(line))
         } else {
-            io::stdout().write_all(&[line, b"\n"].concat())
+            stdio::stdout().write_all(&[line, b"\n"].concat())
         };
         written.map_err(|error| stdout_fault(&error))?;
     }

@@ -1,8 +1,10 @@
 //! Writes the tasks' outputs to stdout. As far as possible, each output is written whole or not at all.
 
+use rustix::event::PollFlags;
 use std::fs::File;
 use std::io::{self, Read, Seek as _, SeekFrom, Write};
 use wq_base::output::{Report, SpillBuffer, stdout_file};
+use wq_base::stdio::{self, Blocking};
 use wq_ledger::format::Size;
 
 /// An unbuffered stdout. With a buffer, bytes of an output whose write has failed could still appear later.
@@ -13,7 +15,8 @@ struct Stdout {
 
 impl Write for Stdout {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let count = rustix::io::write(io::stdout(), bytes)?;
+        let write = |stdout: &mut io::Stdout| Ok(rustix::io::write(stdout, bytes)?);
+        let count = Blocking(io::stdout()).when_ready(PollFlags::OUT, write)?;
         self.written += count as u64;
         Ok(count)
     }
@@ -53,7 +56,7 @@ pub fn print_stderr(report: &Report, text: &SpillBuffer) {
         let is_meter = text.ends_with_return();
         let _ = report
             .bar()
-            .print_output(io::stderr(), is_meter, |to| text.copy_to(to));
+            .print_output(Blocking(io::stderr()), is_meter, |to| text.copy_to(to));
     }
 }
 
@@ -69,7 +72,7 @@ pub fn print_held(report: &Report, output: &mut impl Read, size: Size) -> io::Re
     if size.stderr > 0 {
         report
             .bar()
-            .suspend(|| drop(io::copy(output, &mut io::stderr().lock())));
+            .suspend(|| drop(io::copy(output, &mut stdio::stderr())));
     }
     Ok(())
 }

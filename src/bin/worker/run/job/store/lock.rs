@@ -11,7 +11,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use std::{process, thread};
-use wq_base::{ExitCode, Fault, Kind, state_home, try_lock};
+use wq_base::{ExitCode, Fault, Kind, state_home, stdio, try_lock};
 use wq_queue::queues::QueueName;
 
 /// How long to retry a job's busy lock before concluding that the job is running. The retries are needed because
@@ -123,7 +123,7 @@ impl Attempt {
 /// files, which now belong to that process. The worker's watchdog process terminates the running commands.
 fn exit_after_takeover() {
     let text = "error: another `worker run` has taken over the job while this run was suspended or cut off\n";
-    let _ = io::stderr().write_all(text.as_bytes());
+    let _ = stdio::stderr().write_all(text.as_bytes());
     process::exit(ExitCode::NOT_ACCEPTED.0.into());
 }
 
