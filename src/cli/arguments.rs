@@ -10,6 +10,7 @@ use std::env;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 use std::process::{self, Command};
+use wq_base::helper::own_executable;
 use wq_base::{CONCEALED, disable_process_inspection};
 
 /// RabbitMQ's default credentials, which are not masked in the process's arguments. They are public, so hiding them is
@@ -58,7 +59,7 @@ fn reexec_masked(arguments: &[OsString]) {
     let Some((name, rest)) = masked.split_first() else {
         return;
     };
-    let Ok(program) = env::current_exe() else {
+    let Ok(program) = own_executable() else {
         return;
     };
 

@@ -26,12 +26,14 @@ use arguments::secrets;
 use std::process::ExitCode as ProcessExitCode;
 use wq_amqp::silence_client_panics;
 use wq_base::output::Report;
-use wq_base::{ExitCode, Fault, is_pid_1, supervise};
+use wq_base::{ExitCode, Fault, inherited, is_pid_1, supervise};
 
 /// Parses the command line, calls `run`, and turns its error into a message and an exit code.
 pub fn main<P: CommandLine>(
     run: impl FnOnce(&P, &mut Report) -> Result<ExitCode>,
 ) -> ProcessExitCode {
+    inherited::reset_signal_mask();
+
     // If an argument contains a password, this first re-executes the process to hide it from `ps`.
     let arguments = arguments::read_and_hide_passwords();
     let (args, note) = parse::parse::<P>(&arguments);

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use wq_base::private_broker::{directories, runs_here};
-use wq_base::{AuthMechanism, Endpoint, Fault, Kind, Reply, escape, refusal};
+use wq_base::{AuthMechanism, Endpoint, Fault, Kind, Reply, escape, no_thread, refusal};
 
 /// Builds the error for a failed AMQP handshake. If the socket layer has recorded a cause in `wire` (a TLS failure, a
 /// protocol violation or the broker's reason for closing), that cause is reported instead of amiquip's `error`.
@@ -48,6 +48,7 @@ pub(super) fn handshake_failed(
             endpoint,
             "the connection was closed during the handshake; the broker may be starting or stopping",
         ),
+        Error::ForkFailed { source } => no_thread(&source),
         Error::MissedServerHeartbeats => timed_out(endpoint, timeout, NO_RESPONSE),
         other => cannot_connect(endpoint, &describe(&other)),
     }

@@ -74,13 +74,15 @@ const BACKGROUND_RPC_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// The timeout for closing a channel or a connection. It can be short because no task depends on a clean close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Suppresses the panic message of amiquip's I/O thread.
+/// Suppresses the messages of amiquip's panics, which reach the caller as errors.
 pub fn silence_client_panics() {
     // amiquip's I/O thread panics when client and server close simultaneously (measured: 59 of 10,000 closes). The
     // caller receives an error anyway, and the panic message is of no use to a user.
     let default = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
-        if std::thread::current().name() != Some("amiquip-io") {
+        let text = info.payload().downcast_ref::<String>();
+        let lacks_thread = text.is_some_and(|text| text.starts_with("failed to spawn thread"));
+        if !lacks_thread && std::thread::current().name() != Some("amiquip-io") {
             default(info);
         }
     }));

@@ -12,10 +12,12 @@ use crossbeam_channel::Receiver;
 use std::io;
 use std::net::{TcpStream, ToSocketAddrs};
 use std::os::fd::AsRawFd as _;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use wq_base::{
-    AuthMechanism, Endpoint, Fault, Scheme, WhenInterrupted, is_interrupted, run_with_timeout,
+    AuthMechanism, Endpoint, Fault, Scheme, WhenInterrupted, is_interrupted, no_thread,
+    run_with_timeout,
 };
 
 /// The number of buffered bytes at which publishing blocks. This is amiquip's default.
@@ -246,8 +248,11 @@ impl Attempt<'_> {
             // With amiquip's default low-water mark of 0, publishing to a slow broker stalls for seconds.
             .buffered_writes_low_water(HIGH_WATER / 2);
 
-        let opened =
-            amiquip::Connection::insecure_open_stream(stream, self.client_options(), tuning);
+        // amiquip panics if it cannot start the thread of its heartbeat timer.
+        let open =
+            || amiquip::Connection::insecure_open_stream(stream, self.client_options(), tuning);
+        let opened = catch_unwind(AssertUnwindSafe(open))
+            .map_err(|_| no_thread(&"the system has refused it"))?;
         let opened = opened.and_then(|mut client| {
             let blocked = client.listen_for_connection_blocked()?;
             Ok((client, blocked))

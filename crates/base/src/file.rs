@@ -53,6 +53,9 @@ pub fn working_directory() -> Result<PathBuf, Fault> {
     Ok(logical.unwrap_or(physical))
 }
 
+/// The advice in an error about a file in [`state_home`].
+pub const MOVE_STATE: &str = "to use another directory, set XDG_STATE_HOME";
+
 /// Returns the directory in which `new_task` and `worker` keep their state: `work-queue` in
 /// `XDG_STATE_HOME`, or else in `~/.local/state`.
 pub fn state_home() -> Result<PathBuf, Fault> {

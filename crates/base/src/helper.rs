@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result};
 use std::ffi::OsString;
 use std::os::fd::RawFd;
 use std::os::unix::process::CommandExt as _;
+use std::path::PathBuf;
 use std::process::Command;
 use std::{env, fs, io};
 use strum::{AsRefStr, EnumString};
@@ -39,10 +40,20 @@ impl Role {
 
     /// Builds the command that starts a helper with this role.
     pub fn command(self) -> io::Result<Command> {
-        let mut command = Command::new(env::current_exe()?);
+        let mut command = Command::new(own_executable()?);
         command.arg(self.as_ref());
         Ok(command)
     }
+}
+
+/// Returns a path under which this process can read and start its executable, even after an upgrade has replaced it.
+pub fn own_executable() -> io::Result<PathBuf> {
+    // The real path is preferred, because it gives a new process its name. Linux appends " (deleted)" to that path.
+    let path = env::current_exe()?;
+    if cfg!(target_os = "linux") && !path.exists() {
+        return Ok("/proc/self/exe".into());
+    }
+    Ok(path)
 }
 
 pub fn exec_as_daemon(command: &[OsString]) -> Result<()> {

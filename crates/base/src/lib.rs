@@ -9,6 +9,7 @@
 //! - [`stderr`]: finds the line of a command's stderr that explains a failure.
 //! - [`refusal`]: explains the broker's error replies.
 //! - [`disk`], [`system`] and [`private_broker`]: describe this machine.
+//! - [`inherited`]: corrects the signals and the umask that the caller has passed on.
 //! - [`helper`]: runs this executable in another role.
 //! - [`job_control`]: handles Ctrl+Z, and knows whether Ctrl+C reaches this process.
 //! - [`number_map`]: a compact map from numbers to small values.
@@ -21,6 +22,7 @@ mod endpoint;
 mod fault;
 mod file;
 pub mod helper;
+pub mod inherited;
 mod init;
 pub mod job_control;
 pub mod number_map;
@@ -43,7 +45,7 @@ pub use body_values::{join_values, split_values};
 pub use concealment::{CONCEALED, disable_process_inspection};
 pub use endpoint::{AuthMechanism, Endpoint, Scheme, UrlOptions, split_urls, with_password};
 pub use fault::{ExitCode, Fault, Kind, Limit, Reply};
-pub use file::{read_bounded, replace_file, state_home, try_lock, working_directory};
+pub use file::{MOVE_STATE, read_bounded, replace_file, state_home, try_lock, working_directory};
 pub use init::{is_pid_1, supervise};
 pub use numbers::positive;
 pub use password::Password;
@@ -52,7 +54,7 @@ pub use signals::{
 };
 pub use text::{BOM, counted, escape, is_terminal_control, quoted, redact, strip_bom};
 pub use threads::{
-    InterruptHandle, WhenInterrupted, concurrently, interrupt_handle, interruptible,
-    is_interrupted, lock, run_with_timeout, sleep_until, spawn,
+    InterruptHandle, WhenInterrupted, check_room_for_threads, concurrently, interrupt_handle,
+    interruptible, is_interrupted, lock, no_thread, run_with_timeout, sleep_until, spawn,
 };
 pub use time::{Backoff, duration, duration_in, jittered, milliseconds, now_ms, rounded};

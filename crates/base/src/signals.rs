@@ -1,7 +1,7 @@
 //! Handles SIGINT, SIGTERM and SIGHUP, escalating with each repeated signal.
 
 use crate::fault::{ExitCode, Fault, Kind};
-use crate::threads::{InterruptHandle, WhenInterrupted, interrupt_handle, lock};
+use crate::threads::{InterruptHandle, WhenInterrupted, interrupt_handle, lock, no_thread};
 use nix::sys::signal::SigSet;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::fs::File;
@@ -117,7 +117,10 @@ fn install() -> Result<(), Fault> {
         handler.handle_signal();
     };
     ctrlc::set_handler(handle).map_err(|error| {
-        let text = format!("cannot install the signal handlers: {error}");
+        let text = match error {
+            ctrlc::Error::System(cause) => no_thread(&cause).to_string(),
+            other => format!("cannot install the signal handlers: {other}"),
+        };
         Fault::new(Kind::Other, text)
     })
 }

@@ -2,6 +2,7 @@
 
 use crate::fault::{Fault, Kind};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, select};
+use std::fmt::Display;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -28,10 +29,32 @@ pub fn is_interrupted(when_interrupted: &WhenInterrupted) -> bool {
 /// Spawns a named, detached thread.
 pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), Fault> {
     let spawned = thread::Builder::new().name(name.to_owned()).spawn(work);
-    spawned.map(drop).map_err(|error| {
-        let text = format!("cannot start a thread: {error}");
-        Fault::new(Kind::Unreachable, text)
-    })
+    spawned.map(drop).map_err(|error| no_thread(&error))
+}
+
+/// Builds the fault for a thread that the system has refused. The shortage may pass, as when a command ends.
+pub fn no_thread(cause: &dyn Display) -> Fault {
+    let text = format!(
+        "cannot start a thread: {cause}; run fewer commands at once (--concurrency), or raise the limit (`ulimit -u`, \
+         `ulimit -v`, or TasksMax= of a systemd unit)"
+    );
+    Fault::new(Kind::Unreachable, text)
+}
+
+/// Fails unless `count` more threads or processes can exist at once. Only an attempt can tell, because the limits also
+/// count other programs.
+pub fn check_room_for_threads(count: usize) -> Result<(), Fault> {
+    let started = thread::scope(|scope| {
+        // Each thread lasts until the handle is dropped.
+        let (_handle, release) = interrupt_handle();
+        (0..count).try_for_each(|_| {
+            let release = release.clone();
+            thread::Builder::new()
+                .spawn_scoped(scope, move || release.recv())
+                .map(drop)
+        })
+    });
+    started.map_err(|error| Fault::new(Kind::Config, no_thread(&error).to_string()))
 }
 
 /// Runs `work`, which may block indefinitely, on a new thread. Returns `None` on timeout. The

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::{fmt, fs, io};
 use wq_base::disk::free_bytes;
-use wq_base::{Fault, Kind};
+use wq_base::{Fault, Kind, MOVE_STATE};
 
 /// The name of the only account on the private broker.
 pub(super) const USER: &str = "worker";
@@ -80,7 +80,7 @@ pub(super) fn load(directory: &Path, host: &str) -> Result<Option<State>, Fault>
     Ok(Some(state))
 }
 
-/// Builds the fault for an `error` on a file or directory of the broker, and adds the remedy if a remedy is known.
+/// Builds the fault for an `error` on a file or directory of the broker, and adds a remedy.
 pub(super) fn cannot_use(path: &Path, error: &io::Error) -> Fault {
     let free = || megabytes(free_bytes(path).unwrap_or(0));
     let remedy = match (error.kind(), Errno::from_io_error(error)) {
@@ -97,7 +97,7 @@ pub(super) fn cannot_use(path: &Path, error: &io::Error) -> Fault {
         _ => None,
     };
 
-    let remedy = remedy.map(|text| format!("; {text}")).unwrap_or_default();
-    let text = format!("cannot use {}: {error}{remedy}", path.display());
+    let remedy = remedy.as_deref().unwrap_or(MOVE_STATE);
+    let text = format!("cannot use {}: {error}; {remedy}", path.display());
     Fault::new(Kind::InputOutput, text)
 }

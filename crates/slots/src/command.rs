@@ -311,9 +311,11 @@ impl TaskCommand {
                 Ok(ExitStatus::Impossible(text))
             }
             // A shortage of descriptors, processes or memory is temporary and not the task's fault.
-            Errno::MFILE | Errno::NFILE | Errno::AGAIN | Errno::NOMEM => {
-                Err(CannotRun::ForNow(error.to_string()))
-            }
+            Errno::AGAIN => Err(CannotRun::ForNow(
+                "the limit on processes is reached (`ulimit -u`, or TasksMax= of a systemd unit)"
+                    .to_owned(),
+            )),
+            Errno::MFILE | Errno::NFILE | Errno::NOMEM => Err(CannotRun::ForNow(error.to_string())),
             Errno::NOEXEC => unusable("; a script needs a first line such as #!/bin/sh"),
             Errno::NOENT if self.program_exists() => {
                 unusable("; the interpreter in its first line is missing")

@@ -56,10 +56,14 @@ use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::Duration;
 use wq_base::output::Report;
-use wq_base::{Fault, Kind, spawn};
+use wq_base::{Fault, Kind, check_room_for_threads, spawn};
 use wq_files::output_file::OutputSettings;
 use wq_files::transfer::Load;
 use wq_queue::task::Task;
+
+/// The number of threads and processes that a worker needs beyond its slots: for its connections, for publishing a
+/// retry, and for one command. With fewer, it could wait for ever. Further commands can wait for the first to end.
+const SPARE_THREADS: usize = 20;
 
 /// The signal that running commands get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,6 +131,7 @@ impl Slots {
             other_files,
         };
         slots.grow(count)?;
+        check_room_for_threads(SPARE_THREADS)?;
 
         if slots.shared.command.transfer().is_some() {
             slots.set_load(Load {
@@ -188,13 +193,8 @@ impl Slots {
             None => one_shot::serve(&slot, &requests),
         };
         let name = format!("slot {}", index + 1);
-        if let Err(error) = thread::Builder::new().name(name.clone()).spawn(serve) {
-            let text = format!(
-                "cannot start a thread for {name}: {error}; use a smaller --concurrency, or \
-                 raise the limit (`ulimit -u`, or TasksMax= of a systemd unit)"
-            );
-            return Err(Fault::new(Kind::Config, text));
-        }
+        spawn(&name, serve)
+            .map_err(|fault| Fault::new(Kind::Config, format!("{name}: {fault}")))?;
 
         self.requests.push(sender);
         self.controls.push(control);

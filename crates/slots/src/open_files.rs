@@ -29,10 +29,13 @@ pub(super) fn raise_limit(slots: usize, other_files: u64) -> Result<(), Fault> {
 
     let allowed = limit.maximum.or(limit.current).unwrap_or_default();
     let fits = allowed.saturating_sub(reserved) / PER_SLOT;
+    let fewer_slots = match fits {
+        0 => String::new(),
+        _ => format!("use at most --concurrency {fits}, or "),
+    };
     let text = format!(
-        "--concurrency {slots} needs {needed} open files, and the system allows {allowed}: use at \
-         most --concurrency {fits}, or raise the limit (`ulimit -n`, or LimitNOFILE= of a systemd \
-         unit)"
+        "--concurrency {slots} needs {needed} open files, and the system allows {allowed}: \
+         {fewer_slots}raise the limit (`ulimit -n`, or LimitNOFILE= of a systemd unit)"
     );
     Err(Fault::new(Kind::Config, text))
 }

@@ -15,6 +15,7 @@ use std::time::Duration;
 use std::{env, fs};
 use uuid::Uuid;
 use wq_base::helper::Role;
+use wq_base::helper::own_executable;
 use wq_base::{concurrently, lock};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -44,7 +45,7 @@ pub(super) struct Installer {
 impl Installer {
     /// Reads this executable and prepares the script. `cache`, if given, replaces the hosts' own `XDG_CACHE_HOME`.
     pub(crate) fn new(cache: Option<&str>) -> Result<Self> {
-        let executable = env::current_exe().and_then(fs::read);
+        let executable = own_executable().and_then(fs::read);
         let executable = executable.context("cannot read this executable")?;
 
         // The copy on a host is named after the version and a hash, because different builds can have the same version.

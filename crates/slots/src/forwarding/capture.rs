@@ -241,7 +241,7 @@ impl<'a> Capture<'a> {
             .and_then(|()| stderr.make_room())
             .map_err(|error| {
                 let directory = std::env::temp_dir().display().to_string();
-                format!("cannot buffer a command's output in {directory}: {error}")
+                format!("cannot buffer a command's output in {directory} (TMPDIR): {error}")
             })
     }
 

@@ -49,9 +49,6 @@ impl LogDir {
             Fault::new(Kind::Config, text)
         })?;
 
-        // Install a handler for SIGXFSZ, so that a write beyond `ulimit -f` fails instead of killing the worker.
-        let _ = signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default());
-
         Ok(Self {
             directory: Arc::new(Directory::new(path, outbox)),
             writers: Mutex::default(),

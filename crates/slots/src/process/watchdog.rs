@@ -21,6 +21,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{env, io, thread};
+use wq_base::helper::own_executable;
 
 /// The process name of the watchdog, which kills the commands if the worker dies. The name lacks the word "worker", so
 /// that killing workers by name spares the watchdog.
@@ -110,7 +111,7 @@ pub(crate) struct Watchdog {
 impl Watchdog {
     /// Starts the watchdog, without the worker's arguments, standard streams or secrets.
     pub(crate) fn start() -> io::Result<Self> {
-        let path = CString::new(env::current_exe()?.into_os_string().into_vec())?;
+        let path = CString::new(own_executable()?.into_os_string().into_vec())?;
         // `LD_LIBRARY_PATH` is the only variable that is passed on, because the executable may need it to load at all.
         let libraries = env::var("LD_LIBRARY_PATH").ok();
         let libraries =

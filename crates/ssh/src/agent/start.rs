@@ -13,7 +13,7 @@ use std::path::{self, Path};
 use std::process::{Child, Stdio};
 use std::{env, fs};
 use url::Url;
-use wq_base::helper::Role;
+use wq_base::helper::{Role, own_executable};
 use wq_base::{Endpoint, Scheme};
 use wq_slots::sink::Notice;
 
@@ -32,7 +32,7 @@ pub(super) fn start(assignment: &Assignment) -> Result<Started> {
 
     let executable = env::current_exe()?;
     let mut command = Role::Dependent.command()?;
-    command.arg(&executable).args(&assignment.arguments);
+    command.arg(own_executable()?).args(&assignment.arguments);
 
     // The `TASK_` variables of `worker -S` replace those of this host.
     for (name, _) in env::vars_os().filter(|(name, _)| is_setting(name)) {
@@ -50,7 +50,7 @@ pub(super) fn start(assignment: &Assignment) -> Result<Started> {
 
     command.stdin(Stdio::null());
     if let Some(content) = &assignment.stdin {
-        let mut file = tempfile::tempfile().context("cannot create a temporary file")?;
+        let mut file = tempfile::tempfile().context("cannot create a temporary file in TMPDIR")?;
         file.write_all(content)?;
         file.rewind()?;
         command.stdin(file);

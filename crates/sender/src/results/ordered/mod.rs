@@ -145,7 +145,7 @@ impl ReorderBuffer {
 fn unusable(error: &io::Error) -> Fault {
     let directory = std::env::temp_dir();
     let text = format!(
-        "cannot keep results in a temporary file in {} to print them in order: {error}",
+        "cannot keep results in a temporary file in {} (TMPDIR) to print them in order: {error}",
         directory.display()
     );
     Fault::new(Kind::InputOutput, text)

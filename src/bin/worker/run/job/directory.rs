@@ -8,11 +8,12 @@ use crate::run::line::scope::{Scope, within};
 use crate::run::line::work::Work;
 use std::convert::Infallible;
 use std::ffi::OsString;
+use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::path::{self, Path, PathBuf};
 use std::process::Command;
-use std::{env, io};
 use work_queue::cli::{Common, GivenOption};
+use wq_base::helper::own_executable;
 use wq_base::{CONCEALED, Fault, Kind, working_directory};
 
 /// Replaces this process with a new instance of this program in the working directory of `job`, so that the job's
@@ -28,7 +29,7 @@ pub fn exec_in_directory(
     let directory = job.record.list_directory();
 
     let exec = || -> io::Result<Infallible> {
-        let mut command = Command::new(env::current_exe()?);
+        let mut command = Command::new(own_executable()?);
         command.args(call).args(options_to_pass_on(job, given)?);
         if !words.is_empty() {
             command.arg("--").args(words);

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 use wq_amqp::{Channel, Connection, ConsumeOptions, ConsumerEvent};
 use wq_base::output::Report;
-use wq_base::{Fault, Kind, counted, replace_file, state_home};
+use wq_base::{Fault, Kind, MOVE_STATE, counted, replace_file, state_home};
 use wq_files::output_file::short_digest;
 use wq_observer::observe::Leftovers;
 use wq_queue::queues::inspect;
@@ -105,7 +105,7 @@ impl UnfinishedInputs {
         let path = directory.join(format!("{:016x}", short_digest(&list)));
         write_durably(&directory, &path, &list).map_err(|error| {
             let text = format!(
-                "cannot save the unfinished inputs of job {name} in {}: {error}",
+                "cannot save the unfinished inputs of job {name} in {}: {error}; {MOVE_STATE}",
                 path.display()
             );
             Fault::new(Kind::InputOutput, text)

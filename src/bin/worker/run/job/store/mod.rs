@@ -19,7 +19,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use wq_base::output::Report;
-use wq_base::{Fault, Kind, replace_file};
+use wq_base::{Fault, Kind, MOVE_STATE, replace_file};
 use wq_ledger::matching::{Digest, Matcher};
 use wq_ledger::{DigestFile, Journal, Ledger, MAX_DIGESTS, Order, ResultFiles};
 use wq_queue::queues::QueueName;
@@ -253,7 +253,10 @@ impl Job {
     }
 
     pub fn cannot_write(&self, error: &io::Error) -> Fault {
-        let text = format!("cannot write to {}: {error}", self.path.display());
+        let text = format!(
+            "cannot write to {}: {error}; {MOVE_STATE}",
+            self.path.display()
+        );
         Fault::new(Kind::InputOutput, text)
     }
 
@@ -314,7 +317,7 @@ pub fn create_directory(path: &Path) -> Result<(), Fault> {
 
 pub fn cannot_use(path: &Path, error: &io::Error) -> Fault {
     let text = format!(
-        "cannot keep the job's record in {}: {error}",
+        "cannot keep the job's record in {}: {error}; {MOVE_STATE}",
         path.display()
     );
     Fault::new(Kind::InputOutput, text)
