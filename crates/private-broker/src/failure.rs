@@ -1,5 +1,6 @@
 //! Explains why RabbitMQ has exited.
 
+use crate::flags::Flag;
 use crate::installation::Installation;
 use crate::node::OUTPUT_FILE;
 use crate::resources::{lack_of_memory, lack_of_space};
@@ -87,6 +88,15 @@ pub(super) fn explain(
              elsewhere on PATH",
             installation.prefix.display()
         ));
+    } else if Flag::CannotRun.is_set(directory) {
+        hints.push(format!(
+            "the RabbitMQ in {} cannot run Erlang: put the directory of a working `erl` first on PATH, and not that \
+             of a version manager's shims",
+            installation.prefix.display()
+        ));
+    }
+    if output.contains("Failed to create") && output.contains("thread") {
+        hints.push("the limit on processes (`ulimit -u`) may be too low".to_owned());
     }
     if let Some(bytes) = getrlimit(Resource::As).current {
         let kib = bytes / 1024;

@@ -24,6 +24,8 @@ pub(super) enum Flag {
     MemoryAlarm,
     /// The broker has failed to sync a file since it started.
     SyncFailed,
+    /// RabbitMQ's start script has exited with 126 or 127, so it could not run Erlang.
+    CannotRun,
 }
 
 impl Flag {

@@ -37,3 +37,18 @@ Check = fun(#{level := Level, msg := Message}, _) ->
     ignore
 end.
 logger:add_primary_filter(halts, {Check, none}).
+
+% Without its locked file, no command can find or stop this broker, and a new broker may already use the same paths. The
+% name is relative, so it still leads to a directory that is unmounted or hidden. An unreachable share gives other errors.
+spawn(fun() ->
+    {ok, Group} = prim_file:read_file("broker.pid"),
+    Watch = fun Loop() ->
+        timer:sleep(500),
+        case prim_file:read_file("broker.pid") of
+            {ok, Group} -> Loop();
+            {error, Reason} when Reason =/= enoent -> Loop();
+            _ -> erlang:halt(1, [{flush, false}])
+        end
+    end,
+    Watch()
+end).

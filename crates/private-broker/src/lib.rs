@@ -209,7 +209,9 @@ fn find_and_start(
         return Err(with_remedy(Kind::InputOutput, &text, path, Unusable::Data).into());
     }
 
-    let installation = Installation::find(saved.as_ref().map(|state| &state.installation))?;
+    // An installation that has never completed a start has written no data that matters.
+    let started = saved.as_ref().filter(|state| !state.is_new);
+    let installation = Installation::find(started.map(|state| &state.installation))?;
     start(directory, saved, installation, listen, lifetime, report)
 }
 
@@ -257,6 +259,7 @@ fn start(
     let path = directory.path();
     if state.is_new {
         damage::set_aside_unused_data(path);
+        state.installation = installation.clone();
     }
     let had_data = has_data(path);
 

@@ -26,7 +26,7 @@ use wq_amqp::login::try_login;
 use wq_base::helper::Role;
 use wq_base::output::Report;
 use wq_base::private_broker::PID_FILE;
-use wq_base::{Endpoint, Fault, Kind, private_broker, rounded, spawn};
+use wq_base::{Endpoint, Fault, Kind, MOVE_STATE, private_broker, rounded, spawn};
 
 /// The file that holds the port of epmd (Erlang's port mapper), through which `rabbitmqctl` finds the broker.
 pub(super) const EPMD_PORT_FILE: &str = "epmd.port";
@@ -36,9 +36,9 @@ pub(super) const EPMD_PORT_FILE: &str = "epmd.port";
 pub(super) const OUTPUT_FILE: &str = "output.log";
 
 /// The shell script that runs the broker. It writes its process ID to the file `$1`, starts epmd (Erlang's port
-/// mapper), runs RabbitMQ's start script `$0`, and then kills epmd. The script starts epmd itself because an epmd
-/// started by RabbitMQ would keep running after RabbitMQ has exited.
-const SUPERVISE: &str = r#"echo $$ > "$1"; epmd < /dev/null & "$0"; kill $!"#;
+/// mapper), runs RabbitMQ's start script `$0`, and then kills its whole process group. The script starts epmd itself
+/// because an epmd started by RabbitMQ would keep running after RabbitMQ has exited.
+const SUPERVISE: &str = r#"echo $$ > "$1"; epmd < /dev/null & "$0"; case $? in 126 | 127) touch cannot-run.flag; esac; kill -9 0"#;
 
 /// The flags for the Erlang VM. They make its clustering (distribution) port listen only on loopback, and turn off busy
 /// waiting, which makes RabbitMQ's tools take six times as long while tasks occupy all CPUs.
@@ -134,7 +134,7 @@ fn broker_command(
 }
 
 /// Replaces the environment of `command` with that of the private broker, so that no setting and no file of another
-/// RabbitMQ applies.
+/// RabbitMQ applies. The command must run in `directory`.
 pub(super) fn set_environment(
     command: &mut Command,
     directory: &Directory,
@@ -145,6 +145,7 @@ pub(super) fn set_environment(
     let mut path = vec![installation.prefix.join("bin")];
     path.extend(env::split_paths(&inherited).chain(["/usr/bin".into(), "/bin".into()]));
 
+    let home = path_for_rabbitmq(directory.path())?;
     let files = [
         ("RABBITMQ_ADVANCED_CONFIG_FILE", ADVANCED_FILE),
         ("RABBITMQ_CONFIG_FILE", "rabbitmq.conf"),
@@ -156,8 +157,8 @@ pub(super) fn set_environment(
     command
         .env_clear()
         .envs(env::var_os("LD_LIBRARY_PATH").map(|path| ("LD_LIBRARY_PATH", path)))
-        .envs(files.map(|(name, file)| (name, directory.path().join(file))))
-        .env("HOME", directory.path())
+        .envs(files.map(|(name, file)| (name, home.join(file))))
+        .env("HOME", home)
         .env("PATH", env::join_paths(path)?)
         .env("LC_ALL", "C.UTF-8")
         .env("ERL_EPMD_ADDRESS", "127.0.0.1")
@@ -169,6 +170,38 @@ pub(super) fn set_environment(
         // PID file, which shows that the broker is running.
         .env("RUNNING_UNDER_SYSTEMD", "true");
     Ok(())
+}
+
+/// Returns the name under which RabbitMQ gets its working `directory`, or fails if RabbitMQ would hang there.
+///
+/// RabbitMQ puts that name into shell lines and wildcards without quoting it. An apostrophe then hangs the start, and on
+/// 3.10 a space turns off the disk alarm.
+fn path_for_rabbitmq(directory: &Path) -> Result<&Path, Fault> {
+    let refusal = |problem| {
+        let text = format!(
+            "RabbitMQ cannot run in {}, whose path {problem}; {MOVE_STATE}",
+            directory.display()
+        );
+        Fault::new(Kind::Config, text)
+    };
+    if directory
+        .canonicalize()
+        .is_ok_and(|real| real.to_str().is_none())
+    {
+        return Err(refusal("is not UTF-8"));
+    }
+
+    let name = directory.as_os_str().as_encoded_bytes();
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-+@".contains(byte);
+    let plain_alias = Path::new("/proc/self/cwd");
+    if !name.iter().all(is_plain) && plain_alias.is_symlink() {
+        return Ok(plain_alias);
+    }
+
+    if name.contains(&b'\'') {
+        return Err(refusal("has an apostrophe"));
+    }
+    Ok(directory)
 }
 
 /// Waits until the broker accepts a login. Returns `false` if the broker is not running, or exits meanwhile.
