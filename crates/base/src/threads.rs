@@ -3,6 +3,7 @@
 use crate::fault::{Fault, Kind};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, select};
 use std::fmt::Display;
+use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -44,17 +45,21 @@ pub fn no_thread(cause: &dyn Display) -> Fault {
 /// Fails unless `count` more threads or processes can exist at once. Only an attempt can tell, because the limits also
 /// count other programs.
 pub fn check_room_for_threads(count: usize) -> Result<(), Fault> {
-    let started = thread::scope(|scope| {
-        // Each thread lasts until the handle is dropped.
-        let (_handle, release) = interrupt_handle();
-        (0..count).try_for_each(|_| {
-            let release = release.clone();
-            thread::Builder::new()
-                .spawn_scoped(scope, move || release.recv())
-                .map(drop)
-        })
-    });
-    started.map_err(|error| Fault::new(Kind::Config, no_thread(&error).to_string()))
+    // Each thread lasts until the handle is dropped.
+    let (handle, release) = interrupt_handle();
+    let start = |_| {
+        let release = release.clone();
+        thread::Builder::new().spawn(move || release.recv())
+    };
+    let started: io::Result<Vec<_>> = (0..count).map(start).collect();
+    drop(handle);
+
+    let threads =
+        started.map_err(|error| Fault::new(Kind::Config, no_thread(&error).to_string()))?;
+    for thread in threads {
+        let _ = thread.join();
+    }
+    Ok(())
 }
 
 /// Runs `work`, which may block indefinitely, on a new thread. Returns `None` on timeout. The

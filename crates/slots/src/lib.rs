@@ -56,14 +56,10 @@ use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::Duration;
 use wq_base::output::Report;
-use wq_base::{Fault, Kind, check_room_for_threads, spawn};
+use wq_base::{Fault, Kind, spawn};
 use wq_files::output_file::OutputSettings;
 use wq_files::transfer::Load;
 use wq_queue::task::Task;
-
-/// The number of threads and processes that a worker needs beyond its slots: for its connections, for publishing a
-/// retry, and for one command. With fewer, it could wait for ever. Further commands can wait for the first to end.
-const SPARE_THREADS: usize = 20;
 
 /// The signal that running commands get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,7 +127,6 @@ impl Slots {
             other_files,
         };
         slots.grow(count)?;
-        check_room_for_threads(SPARE_THREADS)?;
 
         if slots.shared.command.transfer().is_some() {
             slots.set_load(Load {

@@ -23,7 +23,7 @@ use wq_base::output::Report;
 use wq_base::{ExitCode, check_room_for_threads, inherited, interrupt_handle, keep_hangup_ignored};
 
 /// The number of threads that `worker run` needs to send its list. Its slots are checked when they start.
-const SENDER_THREADS: usize = 20;
+const SENDER_THREADS: usize = 16;
 
 /// Acts as `new_task` if this process was started under that name, and returns its exit code. This way, `worker -S` has
 /// to copy only one executable to a remote host.
