@@ -47,3 +47,6 @@ mod node_frozen;
 
 /// The false counts of a quorum queue whose leader is slow.
 mod slow_leader;
+
+/// Work queues that another program has declared or consumes.
+mod existing_queues;

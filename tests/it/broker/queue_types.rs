@@ -93,6 +93,29 @@ fn dead_letters_survive_fifty_listings_when_quorum_is_the_default_type() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn priorities_work_when_quorum_is_the_default_type() {
+    let broker = env::shared();
+    if !applies_since(broker, DEFAULT_TYPES, "default queue types") {
+        return;
+    }
+    let vhost = unique("quorum-vhost");
+    let url = quorum_vhost(broker, &vhost);
+
+    for priority in ["1", "2"] {
+        new_task(
+            &url,
+            "q",
+            &["--max-priority", "5", "--priority", priority, priority],
+        )
+        .expect(0);
+    }
+    let ended = worker(&url, "q", &["--max-tasks", "2"]).ended().expect(0);
+    assert_eq!(ended.bodies("done"), ["2", "1"]);
+    broker.delete_vhost(&vhost);
+}
+
+#[test]
 #[ignore = "starts a broker"]
 fn new_queues_that_default_to_quorum_survive_a_broker_crash() {
     let broker = Broker::private("", "");

@@ -15,6 +15,13 @@ mod help;
 /// Common command-line mistakes and their hints.
 mod hints;
 
+/// Signals, limits and directories that the caller passes on.
+#[cfg(target_os = "linux")]
+mod inherited;
+
+/// Standard streams that another program has made non-blocking.
+mod nonblocking;
+
 /// Passwords, which must not show anywhere.
 mod secrets;
 

@@ -230,3 +230,33 @@ sys.exit(subprocess.call(sys.argv[1:]))";
     let ended = env::spawn(command).ended().expect(0);
     assert_eq!(ended.stdout, "9\n", "{ended}");
 }
+
+#[test]
+fn an_erlang_that_cannot_run_is_quoted_and_not_blamed_on_the_data() {
+    let home = Home::new("home", "sleep 0.1; echo no version is selected; exit 126");
+    fs::write(
+        home.0.path().join(".local/rabbitmq/bin/epmd"),
+        "#!/bin/sh\n",
+    )
+    .unwrap();
+    home.with_old_directory(&host());
+
+    let ended = home
+        .run(&[])
+        .expect(69)
+        .says("exited: no version is selected")
+        .says("cannot run Erlang");
+    assert!(!ended.stderr.contains("  mv "), "{ended}");
+}
+
+#[test]
+fn an_installation_that_has_never_started_is_not_remembered() {
+    let home = Home::new("home", "echo broken");
+    home.run(&[]).expect(69).says("starting RabbitMQ 9.9.9");
+
+    let plugins = home.0.path().join(".local/rabbitmq/lib/rabbitmq/plugins");
+    fs::rename(plugins.join("rabbit-9.9.9"), plugins.join("rabbit-9.1.0")).unwrap();
+    home.run(&[])
+        .says("starting RabbitMQ 9.1.0")
+        .says("RabbitMQ has exited: broken");
+}

@@ -15,6 +15,10 @@ mod directory;
 /// A machine that loses power, or whose only disk is full.
 mod disasters;
 
+/// State directories with unusual names, and directories that disappear.
+#[cfg(target_os = "linux")]
+mod homes;
+
 /// The effective settings of the private broker, on each series.
 mod settings;
 

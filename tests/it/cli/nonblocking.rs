@@ -1,0 +1,84 @@
+//! A non-blocking stream makes a command wait like any other stream, and keeps its flag.
+
+use crate::env::{self, Admin, bin_dir};
+use std::io::{Read as _, Write as _};
+use std::net::Shutdown;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::process::Command;
+use std::thread;
+use std::time::Duration;
+
+/// How long the streams stay blocked. On a slow machine, a line may start later, which only weakens the test.
+const STALL: Duration = Duration::from_millis(500);
+
+/// Runs a shell line on one socket, as Node.js connects its children. The socket is full, and the `input` is late.
+/// Returns how many lines of the output are `x`.
+fn count_lines(line: &str, input: &str) -> usize {
+    let (mut ours, mut theirs) = UnixStream::pair().unwrap();
+    theirs.set_nonblocking(true).unwrap();
+    while theirs.write(&[b'\n'; 4096]).is_ok() {}
+
+    let admin = Admin::new(env::shared(), "nonblocking");
+    let state = tempfile::tempdir().unwrap();
+    let path = format!("{}:{}", bin_dir().display(), std::env::var("PATH").unwrap());
+    let stream = || OwnedFd::from(theirs.try_clone().unwrap());
+    let mut shell = Command::new("sh")
+        .args(["-ec", line])
+        .envs([
+            ("PATH", &path),
+            ("AMQP_URL", &env::shared().url),
+            ("TASK_QUEUE", &admin.queue),
+        ])
+        .env("XDG_STATE_HOME", state.path())
+        .stdin(stream())
+        .stdout(stream())
+        .stderr(stream())
+        .spawn()
+        .unwrap();
+
+    thread::sleep(STALL);
+    ours.write_all(input.as_bytes()).unwrap();
+    ours.shutdown(Shutdown::Write).unwrap();
+    let reader = thread::spawn(move || {
+        let mut output = String::new();
+        ours.read_to_string(&mut output).unwrap();
+        output
+    });
+
+    let status = env::wait_for(line, || shell.try_wait().unwrap());
+    assert!(wq_base::stdio::is_nonblocking(&theirs), "{line}");
+    theirs.shutdown(Shutdown::Write).unwrap();
+
+    let output = reader.join().unwrap();
+    assert!(status.success(), "{line}: {status}");
+    output.lines().filter(|line| *line == "x").count()
+}
+
+#[test]
+fn no_output_is_lost() {
+    const SEND: &str = "yes x | head -n 200000 | new_task --quiet --body-file -";
+    for line in [
+        "worker run 'yes {} | head -n 200000' ::: x".to_owned(),
+        "worker run 'yes {} | head -n 200000 >&2' ::: x".to_owned(),
+        "worker run -S : 'yes {} | head -n 200000' ::: x".to_owned(),
+        format!("{SEND}; worker --max-tasks 1 -- cat"),
+        format!("{SEND}; worker --max-tasks 1 --quiet -- cat"),
+        format!("{SEND}; worker --max-tasks 1 -j 2 --log-format json -- cat"),
+        format!("worker --max-tasks 1 -- cat > /dev/null 2>&1 & {SEND} --wait; wait"),
+    ] {
+        assert_eq!(count_lines(&line, ""), 200_000, "{line}");
+    }
+}
+
+#[test]
+fn late_input_is_awaited() {
+    for line in [
+        "worker run echo",
+        "worker run echo {1} :::: - ::: y",
+        "new_task -f -; worker --max-tasks 1 -- cat",
+        "new_task --body-file -; worker --max-tasks 1 -- cat",
+    ] {
+        assert_eq!(count_lines(line, "x\n"), 1, "{line}");
+    }
+}
