@@ -125,7 +125,8 @@ fn threads_beyond_slots(config: &Config) -> usize {
         (config.records_history, 1),
         (config.core.start_interval.is_some(), 1),
         (config.core.exit.until_done.is_some(), 3),
-        (config.role.belongs_to_run() || config.role.is_on_host(), 2),
+        // The tunnels to the user's machine count as one connection.
+        (config.role.is_on_host(), 1),
     ];
     let needed = further_connections
         .iter()

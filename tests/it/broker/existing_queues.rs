@@ -6,7 +6,7 @@ use std::process::Command;
 const QUORUM: &str = r#"x-queue-type="quorum""#;
 
 /// Arguments for either type, and whether they let the broker drop tasks.
-const COMMON: [(&str, bool); 10] = [
+const COMMON: [(&str, bool); 9] = [
     ("x-expires=3600000", true),
     ("x-message-ttl=3600000", true),
     ("x-max-length=100", true),
@@ -18,16 +18,17 @@ const COMMON: [(&str, bool); 10] = [
         true,
     ),
     ("x-single-active-consumer=true", false),
-    (r#"x-queue-leader-locator="balanced""#, false),
     ("x-unknown=1", false),
 ];
-const CLASSIC_ONLY: [(&str, bool); 4] = [
+const CLASSIC_ONLY: [(&str, bool); 5] = [
+    (r#"x-queue-master-locator="client-local""#, false),
     ("x-max-priority=5", false),
     (r#"x-queue-mode="lazy""#, false),
     ("x-queue-version=2", false),
     (r#"x-max-length=100 x-overflow="reject-publish-dlx""#, false),
 ];
-const QUORUM_ONLY: [(&str, bool); 4] = [
+const QUORUM_ONLY: [(&str, bool); 5] = [
+    (r#"x-queue-leader-locator="balanced""#, false),
     ("x-quorum-initial-group-size=1 x-delivery-limit=50", true),
     ("x-consumer-timeout=3600000", false),
     ("x-max-in-memory-length=1 x-max-in-memory-bytes=1", false),
