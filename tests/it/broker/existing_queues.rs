@@ -20,8 +20,7 @@ const COMMON: [(&str, bool); 9] = [
     ("x-single-active-consumer=true", false),
     ("x-unknown=1", false),
 ];
-const CLASSIC_ONLY: [(&str, bool); 5] = [
-    (r#"x-queue-master-locator="client-local""#, false),
+const CLASSIC_ONLY: [(&str, bool); 4] = [
     ("x-max-priority=5", false),
     (r#"x-queue-mode="lazy""#, false),
     ("x-queue-version=2", false),
@@ -185,4 +184,37 @@ fn a_retry_that_a_full_queue_refuses_arrives_later() {
         done.sort();
         assert_eq!(done, ["bad", "last", "slow"]);
     }
+}
+
+#[test]
+#[ignore = "needs pika"]
+fn a_replay_pushes_no_task_out_of_the_queue() {
+    let mut shell = Shell::new();
+    declare(&shell.admin().queue, "x-max-length=2");
+    replay(
+        &mut shell,
+        "
+$ new_task --each a b && worker --retries 0 --max-tasks 2 -- false && new_task c
+$ worker dead replay
+[exit 75]
+$ worker --max-tasks 2 -- cat && worker dead replay && worker --max-tasks 1 -- cat
+c
+a
+b
+",
+    );
+}
+
+#[test]
+#[ignore = "real time, needs Python"]
+fn a_classic_queue_does_not_expire_under_a_paused_worker() {
+    let mut shell = Shell::new();
+    declare(&shell.admin().queue, "x-expires=5000");
+    shell.run("worker --max-tasks 1 -- tee ran > /dev/null &");
+    shell.admin().wait_for_consumers(1);
+
+    replay(
+        &mut shell,
+        "$ worker pause && new_task kept && sleep 7 && worker resume && wait && cat ran\nkept",
+    );
 }

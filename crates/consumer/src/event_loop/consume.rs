@@ -172,12 +172,12 @@ impl EventLoop<'_> {
         let (channel, known) = connection.open_channel()?;
         self.queue_type = connection.queue_type();
 
-        if !self.has_described_queue {
-            self.has_described_queue = true;
+        if self.known_queue.is_none() {
             self.describe_queue(&known);
         }
 
         self.input(connection.opened(&known));
+        self.known_queue = Some(known);
         Ok(channel)
     }
 

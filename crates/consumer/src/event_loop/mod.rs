@@ -45,7 +45,7 @@ use std::time::{Duration, Instant};
 use wq_base::output::Report;
 use wq_base::output::marked::Tag;
 use wq_base::{ExitCode, Fault, terms};
-use wq_queue::queues::QueueType;
+use wq_queue::queues::{KnownQueue, QueueType};
 use wq_slots::sink::OutcomeSink;
 use wq_slots::{Moment, SlotMessage, Slots};
 
@@ -57,7 +57,8 @@ pub(crate) struct EventLoop<'a> {
     reconnector: Reconnector,
     /// The work queue's actual type, as far as it is known.
     queue_type: Option<QueueType>,
-    has_described_queue: bool,
+    /// What the latest declaration has revealed about the work queue.
+    known_queue: Option<KnownQueue>,
     publishing: Publishing,
     peers: Peers,
     rate_limiter: Option<RateLimiter>,
@@ -115,7 +116,7 @@ impl<'a> EventLoop<'a> {
             executor,
             reconnector: Reconnector::new(connector.clone()),
             queue_type: queue.queue_type,
-            has_described_queue: false,
+            known_queue: None,
             publishing: Publishing::new(config, outbox.clone()),
             peers: Peers::new(
                 &config.core.worker_id,
@@ -271,6 +272,7 @@ impl<'a> EventLoop<'a> {
             self.monitoring.wakes_at(),
             self.fleet.wakes_at(),
             self.next_redraw(),
+            self.next_renewal(),
         ];
 
         let earliest = timers.into_iter().flatten().min();

@@ -269,12 +269,22 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Counts the tasks in the queue for the status line on the terminal. A stopping worker skips this: once a second
-    /// signal (such as Ctrl+C) has arrived, any request to the broker would close the connection.
+    /// Returns when to count a queue with `x-expires` again. A count keeps the queue from expiring while this worker has
+    /// no consumer, as in a pause.
+    pub(super) fn next_renewal(&self) -> Option<Instant> {
+        let expires = self.known_queue.as_ref()?.expires();
+        expires.then(|| Instant::now() + QUEUE_LENGTH_INTERVAL)
+    }
+
+    /// Counts the tasks in the queue, for the status line on the terminal or to renew the queue. A stopping worker skips
+    /// this: once a second signal (such as Ctrl+C) has arrived, any request to the broker would close the connection.
     pub(super) fn update_queue_length(&mut self, subscription: &Subscription) -> Result<(), Fault> {
-        let is_shown = self.reporter.shows_progress() && !self.core.is_stopping();
+        let is_wanted = self.reporter.shows_progress() || self.next_renewal().is_some();
         let is_stale = |length: QueueLength| length.counted_at.elapsed() >= QUEUE_LENGTH_INTERVAL;
-        if is_shown && self.statistics.queue_length.is_none_or(is_stale) {
+        if is_wanted
+            && !self.core.is_stopping()
+            && self.statistics.queue_length.is_none_or(is_stale)
+        {
             self.statistics.queue_length = Some(QueueLength {
                 tasks: subscription.count(&[])?.map(|counts| counts.ready),
                 counted_at: Instant::now(),

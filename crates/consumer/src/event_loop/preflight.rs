@@ -58,9 +58,9 @@ impl EventLoop<'_> {
 
         let delays_retries = !core.is_simulated && !core.policy.retry_delays().is_empty();
         if delays_retries && known.refuses_when_full() {
-            self.reporter.note(&format!(
-                "queue `{name}` refuses tasks while it is full (`x-overflow`); a retry that is due then arrives \
-                 minutes later, and is not counted meanwhile"
+            self.reporter.warn(&format!(
+                "queue `{name}` refuses tasks while it is full; a retry that is due then arrives minutes later, and \
+                 the job may seem finished meanwhile; keep room with `new_task --max-backlog`"
             ));
         }
     }

@@ -148,6 +148,7 @@ impl Search<'_> {
         }
 
         // The value was wrong, because the broker's text was cut off. The broker may never have compared the type.
+        self.known.is_cut_off = true;
         if self.known.queue_type == Some(QueueType::Classic) {
             self.known.queue_type = self.work.queue_type;
         }
@@ -190,6 +191,22 @@ impl KnownQueue {
         overflow == "reject-publish" || (overflow == "reject-publish-dlx" && !is_quorum)
     }
 
+    /// Returns the number of waiting tasks beyond which the queue drops its oldest tasks, if that is known.
+    pub fn drops_beyond(&self) -> Option<u64> {
+        let Argument::Number(limit) = self.found_arguments.0.get("x-max-length")? else {
+            return None;
+        };
+        if self.refuses_when_full() || self.is_cut_off {
+            return None;
+        }
+        u64::try_from(*limit).ok()
+    }
+
+    /// Whether the broker deletes the queue once it has been unused for some time.
+    pub fn expires(&self) -> bool {
+        self.found_arguments.0.contains_key("x-expires")
+    }
+
     /// Returns a warning that names the arguments with which the broker may drop tasks from the queue `work`.
     pub fn loss_warning(&self, work: &WorkQueue) -> Option<String> {
         let mut names = EXPIRIES.to_vec();
@@ -204,14 +221,19 @@ impl KnownQueue {
                 Some(Argument::Number(0..))
             )
         });
-        if names.is_empty() {
-            return None;
-        }
+        let queue = &work.name;
 
-        Some(format!(
-            "queue `{}` was declared with `{}`, so the broker may drop tasks that it has confirmed",
-            work.name,
-            names.join("` and `")
-        ))
+        if !names.is_empty() {
+            let names = names.join("` and `");
+            Some(format!(
+                "queue `{queue}` was declared with `{names}`, so the broker may drop tasks that it has confirmed"
+            ))
+        } else if self.is_cut_off {
+            Some(format!(
+                "cannot check the type and the limits of queue `{queue}`, because the broker cuts off long replies"
+            ))
+        } else {
+            None
+        }
     }
 }

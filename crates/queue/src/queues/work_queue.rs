@@ -190,6 +190,8 @@ pub struct KnownQueue {
     pub has_unknown_arguments: bool,
     /// Those of such arguments that the broker has revealed.
     pub found_arguments: QueueArguments,
+    /// Whether a reply that the broker has cut off may hide further arguments.
+    pub is_cut_off: bool,
     /// Whether this declaration created the work queue.
     pub was_created: bool,
     /// Whether the queue is so new that it may not be on disk yet, and could be lost if the broker is killed.

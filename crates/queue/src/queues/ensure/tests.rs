@@ -114,5 +114,5 @@ fn a_value_that_is_cut_off_ends_the_search_with_an_unknown_type() {
 
     let known = known.unwrap();
     assert_eq!(known.queue_type, None);
-    assert!(known.has_unknown_arguments);
+    assert!(known.has_unknown_arguments && known.is_cut_off);
 }

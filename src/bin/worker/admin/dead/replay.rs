@@ -40,7 +40,7 @@ pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Re
         return letters.finish(report);
     }
 
-    let mut replay = Replay::new(config, letters, report);
+    let mut replay = Replay::new(config, letters, session.room_in_work_queue(), report);
 
     // The publisher pulls the dead letters from `replay`, which acknowledges each once its task is confirmed.
     let mut core = Core::new(publisher_config(config.queue.clone()), Instant::now());
@@ -104,12 +104,19 @@ struct Replay<'a> {
     /// The dead letters that can be acknowledged, because their task was confirmed or they are duplicates.
     to_acknowledge: Vec<AckToken>,
     counts: Counts,
+    /// How many tasks fit into a work queue that would drop tasks to make room for more.
+    room: Option<u64>,
     /// The first error that kept a dead letter from being replayed.
     fault: Option<Fault>,
 }
 
 impl<'a> Replay<'a> {
-    fn new(config: &'a Config, letters: Letters<'a>, report: &'a mut Report) -> Self {
+    fn new(
+        config: &'a Config,
+        letters: Letters<'a>,
+        room: Option<u64>,
+        report: &'a mut Report,
+    ) -> Self {
         // Start with an empty batch, so that the first `tick` fetches dead letters.
         let empty_batch = Vec::new().into_iter();
         Self {
@@ -120,6 +127,7 @@ impl<'a> Replay<'a> {
             copies: Copies::default(),
             to_acknowledge: Vec::new(),
             counts: Counts::default(),
+            room,
             fault: None,
         }
     }
@@ -231,6 +239,11 @@ impl MessageSource for Replay<'_> {
         let Some(Letter { task, token }) = self.next_to_send() else {
             return;
         };
+        if self.room == Some(self.counts.published) {
+            let text = "more tasks could exceed the queue's `x-max-length`, so the rest stay dead letters; replay them \
+                when the queue has room";
+            return self.stop(Fault::new(Kind::NotAccepted, text));
+        }
 
         self.counts.published += 1;
         let message = Message {

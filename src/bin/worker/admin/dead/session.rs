@@ -168,6 +168,20 @@ impl<'a> Session<'a> {
             || (may_declare && self.connection.share().channel().is_ok_and(is_classic))
     }
 
+    /// Returns how many more tasks the work queue takes before it drops its oldest tasks, if it is known to do that. An
+    /// error is ignored, because it recurs when the publisher declares the queue.
+    pub(super) fn room_in_work_queue(&self) -> Option<u64> {
+        let work = &self.config.queue;
+        if work.declare == Declare::No {
+            return None;
+        }
+
+        let mut connection = self.connection.share();
+        let counts = inspect(&mut connection, work.name.as_str()).ok()??;
+        let (_, known) = work.open(&mut connection).ok()?;
+        Some(known.drops_beyond()?.saturating_sub(counts.ready.into()))
+    }
+
     pub(super) fn has_readers(&self) -> Result<bool, Fault> {
         let queue = self.queue.as_str();
         let counts = match &self.channel {
