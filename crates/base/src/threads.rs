@@ -2,6 +2,7 @@
 
 use crate::fault::{Fault, Kind};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, select};
+use rustix::process::{Resource, getrlimit};
 use std::fmt::Display;
 use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -35,21 +36,37 @@ pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), Fau
 
 /// Builds the fault for a thread that the system has refused. The shortage may pass, as when a command ends.
 pub fn no_thread(cause: &dyn Display) -> Fault {
-    let text = format!(
+    let mut text = format!(
         "cannot start a thread: {cause}; run fewer commands at once (--concurrency), or raise the limit (`ulimit -u`, \
-         `ulimit -v`, or TasksMax= of a systemd unit)"
+         or TasksMax= of a systemd unit)"
     );
+    if is_address_space_limited() {
+        text.push_str("; or raise `ulimit -v`, or set MALLOC_ARENA_MAX=2");
+    }
     Fault::new(Kind::Unreachable, text)
+}
+
+fn is_address_space_limited() -> bool {
+    getrlimit(Resource::As).current.is_some()
 }
 
 /// Fails unless `count` more threads or processes can exist at once. Only an attempt can tell, because the limits also
 /// count other programs.
 pub fn check_room_for_threads(count: usize) -> Result<(), Fault> {
+    const STACK_BYTES: usize = 64 * 1024;
+
+    // glibc keeps 64 MB of address space for each thread, so the attempt itself could use up `ulimit -v`.
+    if is_address_space_limited() {
+        return Ok(());
+    }
+
     // Each thread lasts until the handle is dropped.
     let (handle, release) = interrupt_handle();
     let start = |_| {
         let release = release.clone();
-        thread::Builder::new().spawn(move || release.recv())
+        thread::Builder::new()
+            .stack_size(STACK_BYTES)
+            .spawn(move || release.recv())
     };
     let started: io::Result<Vec<_>> = (0..count).map(start).collect();
     drop(handle);
