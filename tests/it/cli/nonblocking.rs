@@ -82,3 +82,16 @@ fn late_input_is_awaited() {
         assert_eq!(count_lines(line, "x\n"), 1, "{line}");
     }
 }
+
+#[test]
+#[ignore = "real time"]
+fn a_stalled_reader_does_not_make_a_command_time_out() {
+    env::replay(
+        &mut env::Shell::new(),
+        "
+$ new_task 100000 && worker --max-tasks 1 --timeout 2s -- seq {} | { sleep 4; tail -n 2; }
+100000
+ [x] Done…
+",
+    );
+}

@@ -10,6 +10,8 @@ use crate::run_output::{CommandOutput, OutputStream, RunOutput};
 use crate::{DeliveredTask, ExitStatus};
 use std::borrow::Cow;
 use std::io;
+use std::time::{Duration, Instant};
+use wq_base::lock;
 use wq_base::output::Tagger;
 use wq_base::stderr::{last_bytes, shorten};
 use wq_files::transfer::Complaints;
@@ -70,6 +72,7 @@ impl Relay {
 /// Receives the output of a running task.
 pub(crate) struct Capture<'a> {
     plan: &'a OutputPlan,
+    control: &'a Control,
     wants_result: bool,
     inherits_stdout: bool,
     stdout: Relay,
@@ -111,6 +114,7 @@ impl<'a> Capture<'a> {
 
         Self {
             plan,
+            control,
             wants_result,
             inherits_stdout: plan.inherits_stdout() && !wants_result,
             stdout: relay(tagger.clone()),
@@ -188,7 +192,7 @@ impl<'a> Capture<'a> {
         if relayed.is_empty() {
             return;
         }
-        if let Err(error) = self.plan.destination().write(relayed) {
+        if let Err(error) = write_now(self.plan.destination(), relayed, self.control) {
             output.failure.get_or_insert(error);
         }
     }
@@ -218,7 +222,7 @@ impl<'a> Capture<'a> {
         let (relayed, buffered) = self.stderr.split(&bytes, self.plan.is_concurrent());
         output.stderr.push(buffered);
         if !relayed.is_empty() {
-            let _ = OutputStream::Stderr.write(relayed);
+            let _ = write_now(OutputStream::Stderr, relayed, self.control);
         }
     }
 
@@ -277,6 +281,19 @@ impl<'a> Capture<'a> {
         };
         self.run
     }
+}
+
+/// Writes a running command's `bytes` to `stream`. A wait for a stalled reader does not count towards `--timeout`.
+fn write_now(stream: OutputStream, bytes: &[u8], control: &Control) -> io::Result<()> {
+    // Shorter writes do count, so that a command that prints endlessly still times out.
+    const STALL: Duration = Duration::from_millis(100);
+
+    let started = Instant::now();
+    let result = stream.write(bytes);
+    if started.elapsed() >= STALL {
+        *lock(&control.blocked) += started.elapsed();
+    }
+    result
 }
 
 /// Appends `bytes` to `tail`, and keeps only its last [`TAIL`] bytes.
