@@ -1,6 +1,6 @@
 //! Standard streams that wait, even if another program has made them non-blocking.
 //!
-//! That flag belongs to everyone who shares a pipe. Node.js sets it at any time and relies on it, so it stays as it is.
+//! All programs on a pipe share `O_NONBLOCK`. Node.js may set the flag at any time and relies on it, so it is not cleared.
 
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{OFlags, fcntl_getfl};

@@ -2,6 +2,7 @@
 
 mod auxiliary;
 mod cancelled;
+mod declaration;
 mod destination;
 mod durability;
 mod ensure;

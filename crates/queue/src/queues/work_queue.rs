@@ -1,12 +1,8 @@
-//! The work queue's settings, and how `new_task` and `worker` declare it.
+//! The work queue's settings, and what is known about the queue on the broker.
 
-use super::existing;
 use super::name::QueueName;
 use super::queue_type::QueueType;
-use super::request::{DeclareMode, Requester, Stop, Thoroughness, is_new, mismatch, try_declare};
-use wq_amqp::{BrokerVersion, Channel, Connection, QueueArguments};
-use wq_base::Fault;
-use wq_base::refusal::is_unexplained_mismatch;
+use wq_amqp::{BrokerVersion, QueueArguments};
 
 /// Whether queues are declared (`--no-declare`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,120 +38,6 @@ impl WorkQueue {
         }
         arguments
     }
-
-    /// Declares the work queue. An existing queue is used as it is, unless it contradicts these settings. Both types must
-    /// work because RabbitMQ's tutorials use the same queue, and declared it without a type until March 2026 and as
-    /// `quorum` since then.
-    pub(super) fn ensure(
-        &self,
-        thoroughness: Thoroughness,
-        request: &mut Requester<'_>,
-    ) -> Result<KnownQueue, Stop> {
-        let name = self.name.as_str();
-        let is_new = is_new(request, name)?;
-        if !is_new && thoroughness == Thoroughness::Quick {
-            return Ok(KnownQueue::found());
-        }
-
-        // For a new queue that may be classic, `Create` also waits until the queue is on disk.
-        let mode = match self.queue_type {
-            None | Some(QueueType::Classic) if is_new => DeclareMode::Create(self.arguments()),
-            _ => DeclareMode::Declare(self.arguments()),
-        };
-
-        let known = match try_declare(request, name, mode)? {
-            None => self.detect_type(request)?,
-            Some(refusal) if self.queue_type.is_none() && refuses_priorities(&refusal) => {
-                let classic = Self {
-                    queue_type: Some(QueueType::Classic),
-                    ..self.clone()
-                };
-                return classic.ensure(Thoroughness::Thorough, request);
-            }
-            Some(refusal) => existing::adopt(self, refusal, request)?,
-        };
-
-        let is_on_disk = !is_new || known.queue_type == Some(QueueType::Classic);
-        Ok(KnownQueue {
-            was_created: is_new,
-            may_be_unsynced: !is_on_disk,
-            ..known
-        })
-    }
-
-    /// Finds the type of a queue that was declared successfully.
-    ///
-    /// A declaration without a type means the vhost's default type, which is unknown. Redeclaring
-    /// the queue as classic either succeeds or names the actual type.
-    fn detect_type(&self, request: &mut Requester<'_>) -> Result<KnownQueue, Stop> {
-        if let Some(stated) = self.queue_type {
-            return Ok(KnownQueue::of(stated));
-        }
-
-        let classic = QueueType::Classic;
-        let arguments = self.arguments().with_text("x-queue-type", classic.name());
-        let as_classic = DeclareMode::Declare(arguments);
-        let Some(refusal) = try_declare(request, self.name.as_str(), as_classic)? else {
-            return Ok(KnownQueue::of(classic));
-        };
-
-        // LavinMQ refuses without naming an argument, because it compares the arguments literally.
-        // It has no quorum queues, so the queue is classic.
-        if refusal.reply().is_some_and(is_unexplained_mismatch) {
-            return Ok(KnownQueue::of(classic));
-        }
-
-        let Some(found) = mismatch(&refusal) else {
-            return Err(Stop::Refused(refusal));
-        };
-
-        // With a long queue name, the broker's error text is cut off before the type. The queue
-        // is not classic, so assume quorum.
-        if found.current.is_empty() {
-            return Ok(KnownQueue::of(QueueType::Quorum));
-        }
-
-        match QueueType::named(&found.current) {
-            Some(actual) => Ok(KnownQueue::of(actual)),
-            None => Err(Stop::Refused(refusal)),
-        }
-    }
-
-    /// Opens a channel and, unless `--no-declare` is given, declares the queue.
-    pub fn open(&self, connection: &mut Connection) -> Result<(Channel, KnownQueue), Fault> {
-        let mut channel = Some(connection.channel()?);
-        let mut known = KnownQueue::unverified();
-
-        if self.declare == Declare::Yes {
-            let version = connection.version();
-            let ensured = self.ensure(Thoroughness::Thorough, &mut |request| {
-                let open = match channel.take() {
-                    Some(open) => open,
-                    None => connection.channel().map_err(Stop::Refused)?,
-                };
-                let (reply, open) = request.send(open, version);
-                channel = open;
-                reply.map(drop).map_err(Stop::Refused)
-            });
-            known = ensured.map_err(|stop| connection.diagnose(stop.into()))?;
-        }
-
-        let channel = match channel {
-            Some(channel) => channel,
-            None => connection.channel()?,
-        };
-        Ok((channel, known))
-    }
-}
-
-/// Whether the broker cannot create the queue with `x-max-priority`, because the vhost's default type is not classic.
-fn refuses_priorities(refusal: &Fault) -> bool {
-    let reply = refusal.reply();
-    reply.is_some_and(|reply| {
-        reply
-            .text
-            .starts_with("PRECONDITION_FAILED - invalid arg 'x-max-priority'")
-    })
 }
 
 /// Returns a message that explains why `--priority` has no effect on this queue and broker, or `None` if it works.
@@ -188,7 +70,7 @@ pub struct KnownQueue {
     pub queue_type: Option<QueueType>,
     /// Whether the queue may have arguments that this process did not declare.
     pub has_unknown_arguments: bool,
-    /// Those of such arguments that the broker has revealed.
+    /// The arguments that the broker has revealed, beyond the user's settings.
     pub found_arguments: QueueArguments,
     /// Whether a reply that the broker has cut off may hide further arguments.
     pub is_cut_off: bool,
@@ -210,7 +92,7 @@ impl KnownQueue {
     }
 
     /// Describes a queue that is only known to exist, and must still be declared.
-    fn found() -> Self {
+    pub(super) fn found() -> Self {
         Self::default()
     }
 
