@@ -30,7 +30,7 @@ fn refused_access() {
     let user = User::new(broker);
     let at = address(broker);
     let other = Admin::with_queue(broker, "secret", Kind::Full(3));
-    user.expect_failure(&at, &["-q", &other.queue], 73);
+    user.expect_failure(&at, &["-q", &other.queue, "--queue-type=quorum"], 73);
     user.expect_failure(&format!("{at}/no-such-vhost"), &[], 77);
     broker.ctl(&["set_permissions", &user.name, "", "", ""]);
     user.expect_failure(&at, &[], 77);
