@@ -27,6 +27,7 @@ pub struct List {
     input: TaskList,
     /// The totals, such as bytes and skipped lines, of the input that [`Self::read`] has already consumed.
     read_ahead: Chunk,
+    had_writer: bool,
 }
 
 impl List {
@@ -59,6 +60,7 @@ impl List {
         }
         Ok(Self {
             source: files.source.clone(),
+            had_writer: list.size().is_none() && !files.source.has_writer_ended(),
             config,
             input: list,
             read_ahead: Chunk::default(),
@@ -101,6 +103,11 @@ impl List {
     /// Whether the list comes from a pipe or a terminal, and so may never end.
     pub fn may_stall(&self) -> bool {
         self.input.size().is_none()
+    }
+
+    /// Whether another program may still have been writing the list when it was opened.
+    pub fn had_writer(&self) -> bool {
+        self.had_writer
     }
 
     pub fn is_typed(&self) -> bool {

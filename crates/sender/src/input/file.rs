@@ -2,6 +2,7 @@
 
 use super::record::too_large;
 use crate::bounded_line::MAX_LINE;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
@@ -10,6 +11,14 @@ use wq_base::{Fault, Kind};
 
 pub(super) fn is_stdin(path: &Path) -> bool {
     path == Path::new("-")
+}
+
+/// Whether stdin is a pipe that has no writer left.
+pub(super) fn has_stdin_hung_up() -> bool {
+    let stdin = io::stdin();
+    let mut polled = [PollFd::new(&stdin, PollFlags::IN)];
+    poll(&mut polled, Some(&Timespec::default())).is_ok()
+        && polled[0].revents().contains(PollFlags::HUP)
 }
 
 /// Opens a file, or stdin for `-`. For a named pipe, the call blocks until the pipe has a writer.

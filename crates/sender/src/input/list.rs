@@ -71,6 +71,11 @@ impl ListSource {
         pipe_name(&metadata.ok()?)
     }
 
+    /// Whether the list is a pipe on stdin whose writer has already ended.
+    pub(crate) fn has_writer_ended(&self) -> bool {
+        file::is_stdin(self.path()) && file::has_stdin_hung_up()
+    }
+
     /// Returns the instructions to show if the user has to type the list.
     pub fn terminal_prompt(&self) -> Option<String> {
         let is_typed = file::is_stdin(self.path()) && io::stdin().is_terminal();

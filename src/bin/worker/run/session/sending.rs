@@ -138,13 +138,20 @@ impl ListSender {
         let queue = work_queue(&self.job.name);
         let batch_number = self.job.record.batches().latest_number();
 
+        // Ctrl+C may have ended the pipe's writer, so that signal gets time to arrive before the list counts as complete.
+        // If the writer was gone when the list was opened, the signal has had that time, and had no handler yet.
         let is_pipe = list.may_stall();
+        let signal_delay = if list.had_writer() {
+            SIGNAL_DELAY
+        } else {
+            Duration::ZERO
+        };
+
         let at_end_of_list = || {
             self.review.warn_about_changes();
             let count = self.input_count.load(Ordering::SeqCst);
-            // Ctrl+C may have ended the pipe's writer. Wait for that signal before the list counts as complete.
             if is_pipe {
-                sleep_until(Instant::now() + SIGNAL_DELAY, &self.first_signal)?;
+                sleep_until(Instant::now() + signal_delay, &self.first_signal)?;
             }
             record_end(&mut self.job, count, &self.sink, &self.progress)
         };
