@@ -2,8 +2,8 @@
 //! the stdin and stdout of `ssh`.
 //!
 //! The agent prints [`READY`], and the launcher sends an [`Assignment`] as a line of JSON. Then the launcher
-//! sends [`AgentRequest`]s, and the agent [`Frame`]s. Each is a tag, the payload's length, and the payload. Neither
-//! arguments nor passwords pass through a shell.
+//! sends [`AgentRequest`]s, and the agent [`Frame`]s. Each is a tag, the payload's length, and the payload. A
+//! [`FilePacket`] states its own length. Neither arguments nor passwords pass through a shell.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -139,16 +139,21 @@ impl AgentRequest {
     pub(crate) fn write(&self, to: &mut impl Write) -> io::Result<()> {
         match self {
             Self::Tunnel(Packet::Data(id, bytes)) => write_data(to, *id, bytes),
-            Self::Files(packet) => write(to, FILES, &[&packet.to_bytes()]),
+            Self::Files(packet) => packet.write(&[FILES], to),
             other => write(to, JSON, &[&serde_json::to_vec(other)?]),
         }
     }
 
     pub(crate) fn read(from: &mut impl Read) -> io::Result<Self> {
-        match read(from)? {
-            (DATA, payload) => parse_data(payload).map(Self::Tunnel),
-            (FILES, payload) => parse_files(&payload).map(Self::Files),
-            (tag, payload) => parse_json(tag, &payload),
+        let tag = read_tag(from)?;
+        if tag == FILES {
+            return FilePacket::read(from).map(Self::Files);
+        }
+
+        let payload = read_payload(from)?;
+        match tag {
+            DATA => parse_data(payload).map(Self::Tunnel),
+            _ => parse_json(tag, &payload),
         }
     }
 }
@@ -159,18 +164,23 @@ impl Frame {
             Self::Tunnel(Packet::Data(id, bytes)) => write_data(to, *id, bytes),
             Self::Stdout(bytes) => write(to, STDOUT, &[bytes]),
             Self::Stderr(bytes) => write(to, STDERR, &[bytes]),
-            Self::Files(packet) => write(to, FILES, &[&packet.to_bytes()]),
+            Self::Files(packet) => packet.write(&[FILES], to),
             other => write(to, JSON, &[&serde_json::to_vec(other)?]),
         }
     }
 
     pub(crate) fn read(from: &mut impl Read) -> io::Result<Self> {
-        match read(from)? {
-            (DATA, payload) => parse_data(payload).map(Self::Tunnel),
-            (STDOUT, payload) => Ok(Self::Stdout(payload)),
-            (STDERR, payload) => Ok(Self::Stderr(payload)),
-            (FILES, payload) => parse_files(&payload).map(Self::Files),
-            (tag, payload) => parse_json(tag, &payload),
+        let tag = read_tag(from)?;
+        if tag == FILES {
+            return FilePacket::read(from).map(Self::Files);
+        }
+
+        let payload = read_payload(from)?;
+        match tag {
+            DATA => parse_data(payload).map(Self::Tunnel),
+            STDOUT => Ok(Self::Stdout(payload)),
+            STDERR => Ok(Self::Stderr(payload)),
+            _ => parse_json(tag, &payload),
         }
     }
 
@@ -199,10 +209,6 @@ fn parse_data(mut payload: Vec<u8>) -> io::Result<Packet> {
     Ok(Packet::Data(id, payload))
 }
 
-fn parse_files(mut payload: &[u8]) -> io::Result<FilePacket> {
-    FilePacket::read(&mut payload).map_err(|_| invalid())
-}
-
 fn parse_json<T: DeserializeOwned>(tag: u8, payload: &[u8]) -> io::Result<T> {
     if tag != JSON {
         return Err(invalid());
@@ -218,16 +224,21 @@ fn write(to: &mut impl Write, tag: u8, parts: &[&[u8]]) -> io::Result<()> {
     to.write_all(&[&[&[tag][..], &length], parts].concat().concat())
 }
 
-fn read(from: &mut impl Read) -> io::Result<(u8, Vec<u8>)> {
-    let mut header = [0; 5];
-    from.read_exact(&mut header)?;
-    let [tag, length @ ..] = header;
+fn read_tag(from: &mut impl Read) -> io::Result<u8> {
+    let mut tag = [0];
+    from.read_exact(&mut tag)?;
+    Ok(tag[0])
+}
+
+fn read_payload(from: &mut impl Read) -> io::Result<Vec<u8>> {
+    let mut length = [0; 4];
+    from.read_exact(&mut length)?;
 
     let length = usize::try_from(u32::from_be_bytes(length)).ok();
     let length = length.filter(|length| *length <= MAX_CHUNK + size_of::<u32>());
     let mut payload = vec![0; length.ok_or_else(invalid)?];
     from.read_exact(&mut payload)?;
-    Ok((tag, payload))
+    Ok(payload)
 }
 
 fn invalid() -> io::Error {
@@ -250,13 +261,13 @@ mod tests {
             vec(any::<u8>(), 0..40),
         );
         check(&packets, |(tag, id, count, data)| {
-            let mut bytes = Vec::new();
-            write(
-                &mut bytes,
-                FILES,
-                &[&[tag], &id.to_be_bytes(), &count.to_be_bytes(), &data],
-            )
-            .unwrap();
+            let bytes = [
+                &[FILES, tag][..],
+                &id.to_be_bytes(),
+                &count.to_be_bytes(),
+                &data,
+            ]
+            .concat();
 
             if let Ok(frame) = Frame::read(&mut &bytes[..]) {
                 let mut again = Vec::new();

@@ -9,7 +9,7 @@ use crossbeam_channel::{Sender, unbounded};
 use rustix::io::{FdFlags, fcntl_setfd};
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{BufReader, Write as _};
+use std::io::BufReader;
 use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -64,6 +64,12 @@ pub(super) fn attach(
     let (agent_reader, worker_writer) = rustix::pipe::pipe()?;
     fcntl_setfd(&agent_writer, FdFlags::CLOEXEC)?;
     fcntl_setfd(&agent_reader, FdFlags::CLOEXEC)?;
+
+    // A whole packet should fit. The system may refuse, which only costs time.
+    #[cfg(target_os = "linux")]
+    for pipe in [&agent_writer, &agent_reader] {
+        let _ = rustix::pipe::fcntl_setpipe_size(pipe, 512 * 1024);
+    }
 
     let [read_fd, write_fd] = [&worker_reader, &worker_writer].map(OwnedFd::as_raw_fd);
     let mut descriptors_and_path = OsString::from(format!("{read_fd},{write_fd},"));
@@ -120,7 +126,7 @@ fn write_in_background(mut pipe: File) -> Result<Sender<FilePacket>> {
     spawn("files in", move || {
         let _ = packets
             .iter()
-            .try_for_each(|packet| pipe.write_all(&packet.to_bytes()));
+            .try_for_each(|packet| packet.write(&[], &mut pipe));
     })?;
     Ok(sender)
 }

@@ -32,7 +32,7 @@ use crossbeam_channel::Receiver;
 use directories::{Area, Subdirectory};
 use std::ffi::OsStr;
 use std::fs::File;
-use std::io::{self, BufReader, Write as _};
+use std::io::{self, BufReader};
 use std::os::fd::RawFd;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
@@ -290,5 +290,5 @@ fn read_packets(pipe: File, channel: &Arc<Channel>) {
 fn write_packets(mut pipe: File, packets: &Receiver<FilePacket>) -> io::Result<()> {
     packets
         .iter()
-        .try_for_each(|packet| pipe.write_all(&packet.to_bytes()))
+        .try_for_each(|packet| packet.write(&[], &mut pipe))
 }

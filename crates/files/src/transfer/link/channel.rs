@@ -186,12 +186,13 @@ impl Port {
         };
     }
 
-    /// Sends `data`, which must fit a packet, as soon as the window has room. A slow link gets it in smaller packets.
+    /// Sends `data` as soon as the window has room, in packets that suit the link. Returns the size that suits it now.
     pub(crate) fn send(
         &self,
         mut data: Vec<u8>,
         must_stop: impl Fn() -> bool,
-    ) -> Result<(), TransferError> {
+    ) -> Result<usize, TransferError> {
+        let mut packet_size = 0;
         while !data.is_empty() {
             let (mut state, room) = self.await_turn(&must_stop)?;
             let rest = data.split_off(room.min(data.len()));
@@ -200,8 +201,9 @@ impl Port {
             state.window.on_sent(data.len(), Instant::now());
             self.channel.emit(FilePacket::Data(self.id, data));
             data = rest;
+            packet_size = room;
         }
-        Ok(())
+        Ok(packet_size)
     }
 
     /// Waits until this stream may send, and returns how many bytes.

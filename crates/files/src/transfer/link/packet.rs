@@ -1,9 +1,12 @@
 //! The unit in which the streams of `--transfer` cross an ssh session: a tag, two numbers, and any data.
 
-use std::io::{self, Read};
+use std::io::{self, IoSlice, Read, Write};
 
-/// The maximum number of bytes of data in one packet. This is the size of a packet of ssh.
-pub(super) const MAX_DATA: usize = 32 * 1024;
+/// The most data in a packet on a slow link. This is the size of a packet of ssh.
+pub(super) const SMALL_DATA: usize = 32 * 1024;
+
+/// The most data in any packet. Each packet passes through six threads, so a fast link needs large packets.
+pub(super) const MAX_DATA: usize = 256 * 1024;
 
 const OPEN: u8 = 0;
 const DATA: u8 = 1;
@@ -25,14 +28,23 @@ pub enum FilePacket {
 }
 
 impl FilePacket {
-    pub fn to_bytes(&self) -> Vec<u8> {
+    /// Writes `prefix` and the packet, without copying its data.
+    pub fn write(&self, prefix: &[u8], to: &mut impl Write) -> io::Result<()> {
         let (tag, id, count, data) = match self {
             Self::Open(id) => (OPEN, *id, 0, &[][..]),
             Self::Data(id, data) => (DATA, *id, length(data), &data[..]),
             Self::Close(id) => (CLOSE, *id, 0, &[][..]),
             Self::Confirm { bytes, sent_ms } => (CONFIRM, *sent_ms, *bytes, &[][..]),
         };
-        [&[tag][..], &id.to_be_bytes(), &count.to_be_bytes(), data].concat()
+        let header = [prefix, &[tag], &id.to_be_bytes(), &count.to_be_bytes()].concat();
+
+        let slices = [IoSlice::new(&header), IoSlice::new(data)];
+        let written = match to.write_vectored(&slices) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => 0,
+            written => written?,
+        };
+        to.write_all(&header[written.min(header.len())..])?;
+        to.write_all(&data[written.saturating_sub(header.len())..])
     }
 
     pub fn read(from: &mut impl Read) -> io::Result<Self> {
@@ -46,8 +58,10 @@ impl FilePacket {
         match tag {
             OPEN => Ok(Self::Open(id)),
             DATA if (1..=MAX_DATA).contains(&(count as usize)) => {
-                let mut data = vec![0; count as usize];
-                from.read_exact(&mut data)?;
+                let mut data = Vec::with_capacity(count as usize);
+                if from.take(count.into()).read_to_end(&mut data)? < count as usize {
+                    return Err(io::ErrorKind::UnexpectedEof.into());
+                }
                 Ok(Self::Data(id, data))
             }
             CLOSE => Ok(Self::Close(id)),

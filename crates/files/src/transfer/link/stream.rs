@@ -2,7 +2,7 @@
 //! in JSON or a piece of content.
 
 use super::channel::Port;
-use super::packet::{MAX_DATA, length};
+use super::packet::{SMALL_DATA, length};
 use crate::transfer::error::TransferError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -23,6 +23,8 @@ pub(crate) struct Stream {
     pub carried: Arc<AtomicU64>,
     /// The start of the next packet to send. Small blocks share a packet.
     unsent: Vec<u8>,
+    /// The size at which `unsent` leaves.
+    packet_size: usize,
     /// The last packet that has arrived, and how much of it has been read.
     arrived: Vec<u8>,
     consumed: usize,
@@ -35,6 +37,7 @@ impl Stream {
             must_stop,
             carried: Arc::default(),
             unsent: Vec::new(),
+            packet_size: SMALL_DATA,
             arrived: Vec::new(),
             consumed: 0,
         }
@@ -86,8 +89,10 @@ impl Stream {
         if self.unsent.is_empty() {
             return Ok(());
         }
-        self.port
-            .send(mem::take(&mut self.unsent), &*self.must_stop)
+
+        let data = mem::take(&mut self.unsent);
+        self.packet_size = self.port.send(data, &*self.must_stop)?.max(SMALL_DATA);
+        Ok(())
     }
 
     pub(crate) fn receive<T: DeserializeOwned>(&mut self) -> Result<T, TransferError> {
@@ -106,13 +111,14 @@ impl Stream {
 
     fn write(&mut self, mut bytes: &[u8]) -> Result<(), TransferError> {
         while !bytes.is_empty() {
-            let room = MAX_DATA - self.unsent.len();
+            let room = self.packet_size - self.unsent.len();
             let (fitting, rest) = bytes.split_at(bytes.len().min(room));
             self.unsent.extend_from_slice(fitting);
             bytes = rest;
 
-            if self.unsent.len() == MAX_DATA {
+            if self.unsent.len() == self.packet_size {
                 self.flush()?;
+                self.unsent.reserve_exact(self.packet_size);
             }
         }
         Ok(())

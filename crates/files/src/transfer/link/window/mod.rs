@@ -6,6 +6,7 @@
 //! Confirmations wait in the same way behind the files of the other direction. That lag lengthens the period, because
 //! the limit could otherwise never grow while the other direction is full.
 
+use super::packet::{MAX_DATA, SMALL_DATA};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -61,8 +62,9 @@ impl Window {
         self.forget_old(now);
         let limit = self.limit();
 
-        // One packet travels while the other is confirmed.
-        (self.in_transit < limit).then_some(limit / 2)
+        // One packet travels while another is confirmed. The last packet may exceed the limit, but only by a little.
+        let size = (limit / 8).clamp(SMALL_DATA, MAX_DATA).min(limit / 2);
+        (self.in_transit < limit).then_some(size)
     }
 
     fn limit(&self) -> usize {

@@ -1,7 +1,6 @@
 //! Windows at the two ends of a simulated link.
 
 use super::super::lag::Lag;
-use super::super::packet::MAX_DATA;
 use super::*;
 
 const DURATION: Duration = Duration::from_secs(60);
@@ -51,8 +50,7 @@ impl End {
     }
 
     fn fill_window(&mut self, now: Instant) {
-        while let Some(room) = self.window.room(now) {
-            let size = room.min(MAX_DATA);
+        while let Some(size) = self.window.room(now) {
             self.window.on_sent(size, now);
             self.transmit(Packet::Data(size), size, now);
         }
