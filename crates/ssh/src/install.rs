@@ -127,7 +127,7 @@ impl Installer {
         listener(Notice::Connecting(COMPRESSION_ALLOWANCE));
         let compressed = if has_gzip {
             self.compressed
-                .get_or_init(|| gzip(&self.executable))
+                .get_or_init(|| gzip_in_halves(&self.executable))
                 .as_ref()
         } else {
             None
@@ -180,6 +180,13 @@ fn explain_unusable(details: &str) -> String {
         format!("install worker {VERSION} there")
     };
     format!("cannot run a copy of this worker ({cause}); {remedy}")
+}
+
+/// Compresses both halves of `bytes` at once. `gzip -d` joins them again.
+fn gzip_in_halves(bytes: &[u8]) -> Option<Vec<u8>> {
+    let (first, second) = bytes.split_at(bytes.len() / 2);
+    let (first, second) = concurrently(|| gzip(first), || gzip(second));
+    Some([first?, second?].concat())
 }
 
 /// Compresses `bytes` with the fastest level of `gzip`, because on a fast network compression takes longer than the
