@@ -19,7 +19,9 @@ mod wait;
 pub use args::{AdminCommand, AdminFlags};
 pub use cancel::{CancelSyntax, CancelTarget, is_batch_id};
 pub use config::{Config, Consent, RETRY_FOR, Refresh};
-pub use dead::{CauseSummary, Selection, Terminator, causes, note_awaiting_retry, retry_causes};
+pub use dead::{
+    CauseSummary, Selection, Terminator, causes, note_awaiting_retry, overview, retry_causes,
+};
 pub use delete::delete_if_empty;
 pub use history_view::{Filter, Period, attempts, awaiting_retry};
 pub use status::{ProgressDisplay, columns, terminal_size};

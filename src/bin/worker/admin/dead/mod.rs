@@ -12,6 +12,7 @@ mod grouping;
 mod letter;
 mod letters;
 mod list;
+pub mod overview;
 mod owner;
 mod pending;
 mod replay;

@@ -1,24 +1,15 @@
 //! Collects the inputs that have failed in this run of a job, and describes them for the final summary.
 
 use crate::admin::CauseSummary;
+use crate::admin::overview::{self, ERROR_WIDTH, MAX_CAUSES};
 use std::collections::{BTreeMap, HashMap};
 use wq_base::counted;
 use wq_base::output::without_middle;
 use wq_slots::sink::Failure;
 
-/// The maximum number of failure causes that the final summary lists, so that it fits on a screen.
-const MAX_CAUSES: usize = 4;
-
-/// The maximum number of failed inputs that the final summary lists, for all causes together.
-const MAX_INPUTS: usize = 8;
-
 /// The maximum number of inputs for which the error of their first attempt is kept for the final summary. More are not
 /// needed, because the summary lists only some of the earliest failures.
 const MAX_FIRST_ERRORS: usize = 1000;
-
-/// The widths to which inputs and errors are shortened. An indented input fits on one line, and an error on three.
-const INPUT_WIDTH: usize = 75;
-const ERROR_WIDTH: usize = 200;
 
 #[derive(Clone, Default)]
 pub struct Failures {
@@ -90,34 +81,7 @@ impl Failures {
 
     /// Returns the lines that describe the most frequent `causes`, each with its first inputs.
     pub fn by_cause(&self, causes: &[CauseSummary], has_hosts: bool) -> Vec<String> {
-        let (shown, others) = causes.split_at(causes.len().min(MAX_CAUSES));
-        let mut lines = Vec::new();
-
-        for cause in shown {
-            let hosts = if has_hosts {
-                format!(" on {}", cause.hosts)
-            } else {
-                String::new()
-            };
-            lines.push(format!(
-                "{}{hosts}: {}",
-                counted(cause.count, "input"),
-                without_middle(&cause.title, ERROR_WIDTH)
-            ));
-
-            let listed = cause.examples.len().min(MAX_INPUTS / shown.len());
-            let inputs = cause.examples[..listed].iter();
-            lines.extend(inputs.flat_map(|input| self.describe(input)));
-            if let more @ 1.. = cause.count - listed as u64 {
-                lines.push(format!("    and {more} more"));
-            }
-        }
-
-        if !others.is_empty() {
-            let count = counted(others.len() as u64, "other cause");
-            lines.push(format!("and {count}"));
-        }
-        lines
+        overview::by_cause(causes, has_hosts, |input| self.describe(input))
     }
 
     pub fn has_retries(&self) -> bool {
@@ -170,7 +134,7 @@ impl Failures {
 
     /// Returns the lines that show `input`, and its first error if that differs from its last error.
     fn describe(&self, input: &str) -> Vec<String> {
-        let mut lines = vec![format!("    {}", without_middle(input, INPUT_WIDTH))];
+        let mut lines = overview::input_lines(input);
         if let Some(error) = self.first_errors.get(input) {
             let error = without_middle(error, ERROR_WIDTH);
             lines.push(format!("        first error: {error}"));

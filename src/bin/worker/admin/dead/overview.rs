@@ -1,0 +1,55 @@
+//! Describes the causes of a job's failures in a few lines, which fit on a screen.
+
+use super::grouping::CauseSummary;
+use wq_base::counted;
+use wq_base::output::without_middle;
+
+/// The maximum number of causes that are listed.
+pub const MAX_CAUSES: usize = 4;
+
+/// The maximum number of inputs that are listed, for all causes together.
+const MAX_INPUTS: usize = 8;
+
+/// The widths to which inputs and errors are shortened. An indented input fits on one line, and an error on three.
+const INPUT_WIDTH: usize = 75;
+pub const ERROR_WIDTH: usize = 200;
+
+/// Returns the lines that describe the most frequent `causes`, each with what `describe` makes of its first inputs.
+pub fn by_cause(
+    causes: &[CauseSummary],
+    has_hosts: bool,
+    describe: impl Fn(&str) -> Vec<String>,
+) -> Vec<String> {
+    let (shown, others) = causes.split_at(causes.len().min(MAX_CAUSES));
+    let mut lines = Vec::new();
+
+    for cause in shown {
+        let hosts = if has_hosts {
+            format!(" on {}", cause.hosts)
+        } else {
+            String::new()
+        };
+        lines.push(format!(
+            "{}{hosts}: {}",
+            counted(cause.count, "input"),
+            without_middle(&cause.title, ERROR_WIDTH)
+        ));
+
+        let listed = cause.examples.len().min(MAX_INPUTS / shown.len());
+        let inputs = cause.examples[..listed].iter();
+        lines.extend(inputs.flat_map(|input| describe(input)));
+        if let more @ 1.. = cause.count - listed as u64 {
+            lines.push(format!("    and {more} more"));
+        }
+    }
+
+    if !others.is_empty() {
+        let count = counted(others.len() as u64, "other cause");
+        lines.push(format!("and {count}"));
+    }
+    lines
+}
+
+pub fn input_lines(input: &str) -> Vec<String> {
+    vec![format!("    {}", without_middle(input, INPUT_WIDTH))]
+}
