@@ -206,6 +206,24 @@ impl Report {
         }
     }
 
+    /// Prints the `lines` of a summary like [`Self::line_on_stderr`], and breaks them between words on a terminal. An
+    /// indent of exactly two spaces marks a command line, which stays whole so that it can be copied.
+    pub fn summary(&self, lines: &[String]) {
+        if self.is_quiet() {
+            return;
+        }
+
+        for line in lines {
+            let line = escape(line.as_bytes());
+            let is_command = line.starts_with("  ") && !line.starts_with("   ");
+            self.write_to_stderr(if is_command {
+                line
+            } else {
+                fit_to_terminal(line)
+            });
+        }
+    }
+
     /// Returns `line` unchanged, unless `worker -S` has started this worker. In that case, prefixes the line with `tag`
     /// and the random string by which `worker -S` recognizes this worker's messages.
     pub fn tagged(&self, tag: Tag, line: &str) -> String {

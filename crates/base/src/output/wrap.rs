@@ -11,12 +11,12 @@ pub(super) fn between_words(text: &str, width: usize) -> String {
     let mut wrapped = String::new();
     let mut column = 0;
 
-    for word in words(text) {
+    for (index, word) in words(text).into_iter().enumerate() {
         let needed = measure_text_width(word);
         if column > 0 && column + 1 + needed > width {
             wrapped.push('\n');
             column = 0;
-        } else if !wrapped.is_empty() {
+        } else if index > 0 {
             wrapped.push(' ');
             column += 1;
         }
@@ -54,6 +54,7 @@ mod tests {
     fn lines_break_between_words_but_not_in_what_a_user_may_copy() {
         for (text, wrapped) in [
             ("one two three four", "one two\nthree four"),
+            ("    one two", "    one\ntwo"),
             ("input `a b c` is bad", "input\n`a b c` is\nbad"),
             (
                 "so write: worker run -j 2 x",

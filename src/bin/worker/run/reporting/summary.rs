@@ -32,18 +32,14 @@ pub struct Earlier {
 /// The facts for the final summary that are known only to this run, and are not among the job's stored outcomes.
 #[derive(Clone, Default)]
 pub struct Observed {
-    /// The number of inputs that had succeeded before this run.
-    pub done_before: u64,
+    /// The job's outcomes before this run.
+    pub before: Totals,
     pub tally: Tally,
     pub restarted: Option<Restarted>,
     /// The number of failed inputs of which this run has printed some stdout.
     pub partial_outputs: u64,
     pub missing: MissingFiles,
 }
-
-/// The note for a run with `--output` in which `--resume` has skipped inputs without checking that their files exist.
-pub const DELETED_OUTPUTS: &str = "--resume skips what has succeeded, even if its output is gone; \
-    to make deleted outputs again, run the line without --resume";
 
 pub struct Summary<'a> {
     pub job: &'a Job,
@@ -86,9 +82,7 @@ impl Summary<'_> {
         } else {
             self.lines_with_work_left(resume, config, report)
         };
-        for line in lines {
-            report.line_on_stderr(&line);
-        }
+        report.summary(&lines);
     }
 
     /// Points out the inputs that the totals say nothing about.
@@ -100,14 +94,6 @@ impl Summary<'_> {
                 "; the missing inputs need a new job"
             };
             report.warn_always(&format!("job {}: {INCOMPLETE}{remedy}", self.job.name));
-        }
-
-        let skipped = match self.earlier {
-            Some(earlier) => earlier.listed,
-            None => self.observed.done_before,
-        };
-        if skipped > 0 && self.job.record.output().is_some() {
-            report.note(DELETED_OUTPUTS);
         }
     }
 
@@ -300,11 +286,18 @@ impl Summary<'_> {
         short
     }
 
-    /// Returns the counts that the job had before it got a new input list, or zeros if it has got none.
-    fn counts_before_list(&self) -> Counts {
-        self.earlier
-            .map(|earlier| earlier.before)
-            .unwrap_or_default()
+    /// Returns the successes that are not this run's.
+    fn counts_before(&self) -> Counts {
+        if let Some(earlier) = self.earlier {
+            return earlier.before;
+        }
+
+        let Totals { inputs, added, .. } = self.observed.before;
+        Counts {
+            done: inputs.done + added.done,
+            retried: inputs.retried + added.retried,
+            ..Counts::default()
+        }
     }
 
     /// Returns the number of inputs whose success this run has revoked.
@@ -313,7 +306,7 @@ impl Summary<'_> {
     }
 
     fn done_now(&self, figures: &Figures) -> u64 {
-        figures.done.saturating_sub(self.counts_before_list().done)
+        figures.done.saturating_sub(self.counts_before().done)
     }
 
     /// Returns a line for each notable fact that the totals do not show, such as a halt, retries or unprinted output.
@@ -327,7 +320,7 @@ impl Summary<'_> {
         }
 
         let retried = self.totals.inputs.retried + self.totals.added.retried;
-        if let count @ 1.. = retried.saturating_sub(self.counts_before_list().retried) {
+        if let count @ 1.. = retried.saturating_sub(self.counts_before().retried) {
             let inputs = counted(count, "input");
             lines.push(format!("{inputs} succeeded only after a retry"));
         }
@@ -404,6 +397,8 @@ impl Summary<'_> {
         }
         if let Some(earlier) = self.earlier {
             parts.push(format!("{} done earlier", earlier.listed));
+        } else if let count @ 1.. = self.counts_before().done.min(figures.done) {
+            parts.push(format!("{count} done earlier"));
         }
         parts
     }

@@ -20,7 +20,6 @@ use crate::run::line::name::Name;
 use crate::run::line::request::RunRequest;
 use crate::run::line::work::Work;
 use crate::run::reporting::joblog;
-use crate::run::reporting::summary::DELETED_OUTPUTS;
 use work_queue::cli::{Common, GivenOption};
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind, counted, interrupt_handle, working_directory};
@@ -252,9 +251,6 @@ fn report_done(job: &Job, leftovers: Leftovers, broker: &Broker, report: &Report
         "job {name} is done: {}",
         display(&job.record.command)
     ));
-    if job.record.output().is_some() {
-        report.note(DELETED_OUTPUTS);
-    }
 
     let added = leftovers.tasks + leftovers.dead;
     if added > 0 && !job.record.queues.has_stale_tasks {

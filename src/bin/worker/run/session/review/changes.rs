@@ -1,6 +1,7 @@
 //! Warns about inputs that `--resume` skips although their files have changed since the inputs succeeded.
 
 use super::fingerprints::{FileState, Fingerprint, Fingerprints, NameHash};
+use crate::consume::CommandArgs;
 use crate::run::job::broker::Broker;
 use crate::run::job::destination::current_redirection;
 use crate::run::job::record::Record;
@@ -21,7 +22,7 @@ use wq_base::output::Report;
 use wq_ledger::matching::Match;
 use wq_queue::task::line;
 use wq_sender::ListRecord;
-use wq_template::Syntax;
+use wq_template::{OutputTemplate, Syntax};
 
 /// For how many of a list's inputs the files are always examined. Beyond this number only a sample is, because a system
 /// call for each of a million inputs would take longer than the rest of the run. The gap between sampled inputs doubles
@@ -54,6 +55,8 @@ pub struct Changes {
     users: HashMap<NameHash, Users>,
     /// The skipped inputs with changed files that no warning has named yet.
     changed: Vec<ChangedInput>,
+    /// The first output of a skipped input that is gone, until a note has named it.
+    gone_output: Option<PathBuf>,
     remedy: Remedy,
 }
 
@@ -65,6 +68,7 @@ struct InputFiles {
     has_groups: bool,
     has_hosts: bool,
     syntax: Syntax,
+    output: Option<OutputTemplate>,
 }
 
 /// A file that an input may name, with the hash under which its fingerprint is stored.
@@ -117,6 +121,7 @@ impl Changes {
             changed_before_run: HashMap::new(),
             users: HashMap::new(),
             changed: Vec::new(),
+            gone_output: None,
             remedy: Remedy::default(),
         }
     }
@@ -143,6 +148,10 @@ impl Changes {
         let is_sampled = self.skipped.offer(record.number);
         if !is_sampled {
             return;
+        }
+
+        if self.gone_output.is_none() {
+            self.gone_output = self.files.gone_output(&record.body);
         }
 
         let mut changed_files = Vec::new();
@@ -259,6 +268,14 @@ impl Changes {
 
     /// Reports the changed files that were found since the last call, and renews their fingerprints.
     pub fn warn(&mut self, report: &Report) {
+        if let Some(output) = self.gone_output.take() {
+            report.note(&format!(
+                "`{}` is gone, but --resume skips what has succeeded; to make deleted outputs again, run the line \
+                 without --resume",
+                output.display()
+            ));
+        }
+
         let mut changed = mem::take(&mut self.changed);
         let is_shared = |file: &Path| self.users.get(&NameHash::of(file)) == Some(&Users::Several);
         changed.retain_mut(|input| {
@@ -295,6 +312,18 @@ impl Changes {
 }
 
 impl InputFiles {
+    /// Returns the `--output` file of the input `body`, if that file does not exist.
+    fn gone_output(&self, body: &[u8]) -> Option<PathBuf> {
+        let output = self.output.as_ref()?.path(body).ok()?;
+        let is_gone = self
+            .base
+            .as_ref()?
+            .join(&output)
+            .symlink_metadata()
+            .is_err();
+        is_gone.then_some(output)
+    }
+
     fn new(line: &Record) -> Self {
         let base = match line.workdir() {
             None => Some(".".into()),
@@ -307,6 +336,7 @@ impl InputFiles {
             base,
             has_groups: line.source.as_ref().and_then(Source::group).is_some(),
             has_hosts: work.has_hosts(),
+            output: command.as_ref().ok().and_then(CommandArgs::output),
             syntax: command.map_or(Syntax::Standard, |command| command.input_syntax()),
         }
     }

@@ -134,7 +134,7 @@ impl LedgerSink {
         let restarts = open_restarts(job, options);
         let arrivals = Arrivals::resume(job, &ledger, report);
         let observed = Observed {
-            done_before: ledger.totals().inputs.done,
+            before: ledger.totals(),
             ..Observed::default()
         };
 
