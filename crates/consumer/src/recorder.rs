@@ -79,6 +79,7 @@ impl Recorder {
         let origin = Origin {
             id: config.core.worker_id.clone(),
             host: config.core.host.clone(),
+            alias: config.core.alias.clone(),
             is_run: config.role.is_own_worker_of_run(),
             is_added: config.role.is_added(),
             defaults_to_stdin: config.defaults_to_stdin,

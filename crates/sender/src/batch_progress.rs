@@ -46,6 +46,7 @@ impl BatchHistory {
         let origin = Origin {
             id: uuid::Uuid::now_v7().to_string(),
             host: host.to_owned(),
+            alias: None,
             is_run: false,
             is_added: false,
             defaults_to_stdin: false,

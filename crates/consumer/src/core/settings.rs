@@ -17,6 +17,8 @@ pub struct Settings {
     pub worker_id: String,
     /// The name of this machine.
     pub host: String,
+    /// The name of the host as the user has written it after `-S`.
+    pub alias: Option<String>,
     /// How many tasks run at once; at least 1.
     pub slots: usize,
     /// Whether the worker has no command and only simulates work.

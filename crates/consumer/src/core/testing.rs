@@ -22,6 +22,7 @@ pub(super) fn settings() -> Settings {
         replies: ReplyPolicy::new(&"q".parse().unwrap(), Vec::new()),
         worker_id: "self".to_owned(),
         host: "host".to_owned(),
+        alias: None,
         slots: 1,
         prefetch: Prefetch::AtMost(std::num::NonZeroU16::MIN),
         prefetch_mode: PrefetchMode::Fixed,

@@ -38,6 +38,9 @@ pub struct Header {
     /// The unique ID of the process that wrote the message. For a worker, this is the ID that its status shows.
     pub writer: String,
     pub host: String,
+    /// The name of the host as the user has written it after `-S`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub alias: Option<String>,
     pub pid: u32,
     pub time_ms: u64,
     /// How many task attempts the process had recorded before it wrote the attempts in this message, including records

@@ -38,6 +38,8 @@ pub struct Origin {
     /// The ID of the process, which is unique.
     pub id: String,
     pub host: String,
+    /// The name of the host as the user has written it after `-S`.
+    pub alias: Option<String>,
     /// Whether the process is a worker that `worker run` started. Stored as [`Header::run`].
     pub is_run: bool,
     /// Whether the process is a worker that was added with `worker --job`. Stored as [`Header::added`].
@@ -101,6 +103,7 @@ impl Writer {
                 version: VERSION,
                 writer: origin.id,
                 host: origin.host,
+                alias: origin.alias,
                 run: origin.is_run,
                 added: origin.is_added,
                 stdin: origin.defaults_to_stdin,

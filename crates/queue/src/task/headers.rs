@@ -25,6 +25,8 @@ pub const ERROR: &str = "task-error";
 pub const STDERR: &str = "task-stderr";
 /// The header that names the host on which the task's last attempt ran.
 pub const HOST: &str = "task-host";
+/// The header that names the same host as the user has written it after `-S`.
+pub const HOST_ALIAS: &str = "task-host-alias";
 /// The header with the time at which the task was dead-lettered.
 pub const FAILED_AT: &str = "task-failed-at";
 /// The header of a dead letter that holds a unique ID for the failure. The ID shows whether two dead letters that look
@@ -176,7 +178,7 @@ pub fn replayed(task: &Task, now: SystemTime) -> Task {
     let mut properties = task.properties.for_republish();
     for name in FAILURE_HEADERS
         .into_iter()
-        .chain([FAILURE_ID, REDELIVERIES])
+        .chain([HOST_ALIAS, FAILURE_ID, REDELIVERIES])
     {
         properties = properties.without_header(name);
     }

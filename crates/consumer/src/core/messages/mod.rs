@@ -18,8 +18,8 @@ use uuid::Builder;
 use wq_base::milliseconds;
 use wq_queue::queues::Destination;
 use wq_queue::task::headers::{
-    ATTEMPTS, DEFERRALS, DEFERRED_AT, ERROR, FAILED_AT, FAILURE_ID, HOST, LOG, Place, QUEUE,
-    REDELIVERIES, STARTED_AT, STDERR, attempt, count, redeliveries, with_failure_on,
+    ATTEMPTS, DEFERRALS, DEFERRED_AT, ERROR, FAILED_AT, FAILURE_ID, HOST, HOST_ALIAS, LOG, Place,
+    QUEUE, REDELIVERIES, STARTED_AT, STDERR, attempt, count, redeliveries, with_failure_on,
     without_deferrals, without_placement,
 };
 use wq_queue::task::{Task, without_body};
@@ -176,7 +176,11 @@ pub(super) fn dead_letter(
         .outcome
         .as_ref()
         .and_then(|outcome| outcome.log.clone());
-    let failure = failure.into_iter().chain(log.map(|path| (LOG, path)));
+    let alias = settings.alias.clone().map(|alias| (HOST_ALIAS, alias));
+    let failure = failure
+        .into_iter()
+        .chain(log.map(|path| (LOG, path)))
+        .chain(alias);
 
     with_headers(without_placement(with_failed_attempt(task)), failure)
 }

@@ -117,6 +117,15 @@ impl Group {
         }
     }
 
+    /// Like [`Self::of`], but names the host as the user has written it after `-S`.
+    pub(super) fn with_typed_host(task: &Task) -> Self {
+        let mut group = Self::of(task);
+        if let Some(alias) = task.properties.header(headers::HOST_ALIAS) {
+            group.hosts = vec![(alias, 1)];
+        }
+        group
+    }
+
     pub(super) fn into_summary(self) -> CauseSummary {
         CauseSummary {
             count: self.count,

@@ -19,7 +19,7 @@ pub fn retry_causes(config: &Config, lists: Option<Batches>) -> Option<Vec<Cause
         let body = attempt.body.as_bytes();
         Group::new(
             Cause::new(error, stderr, body, &attempt.id),
-            Some(header.host.clone()),
+            Some(header.alias.as_ref().unwrap_or(&header.host).clone()),
             body,
         )
     })?;

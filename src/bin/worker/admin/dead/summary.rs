@@ -8,10 +8,11 @@ use super::session::Session;
 use crate::admin::config::Config;
 use wq_base::output::Report;
 use wq_base::{Fault, counted, terms};
+use wq_queue::task::Task;
 
 /// Prints the causes of the selected dead letters, the most frequent first.
 pub fn summarize(config: &Config, selection: &Selection, report: &mut Report) -> Result<(), Fault> {
-    let (groups, total_letters) = read_groups(config, selection, report)?;
+    let (groups, total_letters) = read_groups(config, selection, Group::of, report)?;
 
     // JSON output has every cause, but the text shows only the most frequent ones.
     for (rank, group) in groups.iter().enumerate() {
@@ -44,7 +45,12 @@ pub fn summarize(config: &Config, selection: &Selection, report: &mut Report) ->
 
 /// Returns the causes of all dead letters, the most frequent first.
 pub fn causes(config: &Config, report: &mut Report) -> Result<Vec<CauseSummary>, Fault> {
-    let (groups, _) = read_groups(config, &Selection::default(), report)?;
+    let (groups, _) = read_groups(
+        config,
+        &Selection::default(),
+        Group::with_typed_host,
+        report,
+    )?;
     Ok(groups.into_iter().map(Group::into_summary).collect())
 }
 
@@ -63,12 +69,13 @@ pub(super) fn note_total(config: &Config, letters: u32, report: &Report) {
 fn read_groups(
     config: &Config,
     selection: &Selection,
+    group_of: fn(&Task) -> Group,
     report: &mut Report,
 ) -> Result<(Vec<Group>, u32), Fault> {
     let session = Session::open(config, &config.dead_letters, report)?;
     let mut letters = session.letters(selection, Purpose::Read, report)?;
 
-    let groups = group_letters(&mut letters)?;
+    let groups = group_letters(&mut letters, group_of)?;
     let total = letters.total();
     letters.finish(report)?;
 
@@ -77,14 +84,14 @@ fn read_groups(
 }
 
 /// Reads all `letters`, except for duplicates.
-fn group_letters(letters: &mut Letters) -> Result<Vec<Group>, Fault> {
+fn group_letters(letters: &mut Letters, group_of: fn(&Task) -> Group) -> Result<Vec<Group>, Fault> {
     let mut copies = Copies::default();
     let mut grouping = Grouping::default();
 
     while let Some(batch) = letters.next_batch()? {
         for Letter { task, .. } in batch {
             if !copies.record(&task).is_repeat {
-                grouping.add(Group::of(&task));
+                grouping.add(group_of(&task));
             }
         }
     }

@@ -201,6 +201,7 @@ impl WorkArgs {
             replies: ReplyPolicy::new(&queue.name, self.reply_to.clone()),
             worker_id: uuid::Uuid::now_v7().to_string(),
             host: host.to_owned(),
+            alias: role.alias().map(str::to_owned),
             slots: slots.get().into(),
             is_simulated: command.is_none(),
             is_persistent: command.is_some_and(TaskCommand::is_persistent),
