@@ -13,6 +13,7 @@ use wq_base::{
 };
 use wq_observer::observe::JobQueues;
 use wq_queue::queues::{Auxiliary, QueueName, WorkQueue, inspect_briefly};
+use wq_queue::task::Batches;
 
 /// The default of `--retry-for` in administrative commands. It is short because a person is usually waiting.
 pub const RETRY_FOR: RetryFor = RetryFor::AtMost(Duration::from_secs(10));
@@ -27,6 +28,10 @@ pub struct Config {
     pub management: Option<Management>,
     /// For a job of `worker run`: the advice that `worker logs` prints when a task has no log file.
     pub instead_of_log: Option<String>,
+    /// For a job whose list has been replaced: the batch IDs of its lists.
+    pub lists: Option<Batches>,
+    /// For a job: whether its commands run on the hosts of `-S`.
+    pub has_hosts: bool,
     /// A function that deletes an unresponsive stream, which AMQP cannot do. It is available only
     /// for the private broker that `worker run` starts itself.
     pub delete_stream: Option<fn(&str, &Report) -> anyhow::Result<()>>,
@@ -52,6 +57,8 @@ impl Config {
             management: management.transpose()?,
             connector,
             instead_of_log: None,
+            lists: None,
+            has_hosts: false,
             delete_stream: None,
         })
     }

@@ -20,7 +20,8 @@ pub use args::{AdminCommand, AdminFlags};
 pub use cancel::{CancelSyntax, CancelTarget, is_batch_id};
 pub use config::{Config, Consent, RETRY_FOR, Refresh};
 pub use dead::{
-    CauseSummary, Selection, Terminator, causes, note_awaiting_retry, overview, retry_causes,
+    CauseSummary, Selection, Terminator, causes, note_awaiting_retry, note_causes,
+    note_retry_causes, overview, retry_causes,
 };
 pub use delete::delete_if_empty;
 pub use history_view::{Filter, Period, attempts, awaiting_retry};

@@ -4,7 +4,7 @@ use super::args::EntryArgs;
 use super::likely_job::{self, Guess, Presence};
 use crate::admin::management::Address;
 use crate::admin::{self, AdminAction, Config, Refresh, Steering};
-use crate::run::{self, AddedWorkers, Job};
+use crate::run::{self, AddedWorkers, Advice, Job};
 use serde_json::json;
 use work_queue::cli::Common;
 use wq_amqp::connector::RetryFor;
@@ -74,7 +74,7 @@ fn on_queue(
     }
 }
 
-/// Runs `action` on `job`, and for `status` and `wait` also advises the user on the job's next step. `common` holds the
+/// Runs `action` on `job`, and advises the user on the next step if the job has stopped. `common` holds the
 /// job's queue and broker.
 fn on_job(
     action: AdminAction,
@@ -84,12 +84,12 @@ fn on_job(
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {
     let mut config = prepare_config(args, common, &action, report)?;
-    config.instead_of_log = Some(run::instead_of_log(job));
+    run::add_job_details(&mut config, job);
 
     // Errors are ignored, because advice must not change the exit code.
-    let print_next_step = |report: &Report| {
+    let print_next_step = |advice, report: &Report| {
         let connector = config.connector.without_retries();
-        let _ = run::note_next_step(job, common, &args.given, &connector, report);
+        let _ = run::note_next_step(job, advice, common, &args.given, &connector, report);
     };
 
     // A job that is done may still have tasks of a replaced list, which never run. Do not wait for them.
@@ -101,26 +101,40 @@ fn on_job(
     }
     // `--watch` runs until it is interrupted, so its advice comes first.
     if matches!(action, AdminAction::Status(Refresh::Watch)) {
-        print_next_step(report);
+        print_next_step(Advice::NextStep, report);
     }
     store_concurrency_change(&action, job);
 
-    let ends_with_advice = matches!(
-        action,
-        AdminAction::Status(Refresh::Once) | AdminAction::Wait(_)
-    );
+    let advice = advice_after(&action);
     let lacks_queue = || Presence::of(&job.name, &config.connector) == Presence::NoQueue;
     match carry_out(action, &config, common, report) {
-        Ok(code) if ends_with_advice => {
-            run::note_if_done(job, &config.connector, report);
-            print_next_step(report);
+        Ok(code) => {
+            if let Some(advice) = advice {
+                run::note_if_done(job, &config.connector, report);
+                print_next_step(advice, report);
+            }
             Ok(code)
         }
         Err(fault) if fault.kind == Kind::Queue && lacks_queue() => {
-            print_next_step(report);
+            print_next_step(Advice::NextStep, report);
             Err(missing_job(job))
         }
         result => result,
+    }
+}
+
+/// Returns what the user needs to hear after `action`, if the job has stopped.
+fn advice_after(action: &AdminAction) -> Option<Advice> {
+    match action {
+        AdminAction::Status(Refresh::Once) | AdminAction::Wait(_) => {
+            Some(Advice::CausesAndNextStep)
+        }
+        // Neither the end of a pause nor a replay starts a worker.
+        AdminAction::Steer(Steering::Resume)
+        | AdminAction::ReplayDead(_)
+        | AdminAction::SummarizeDead(_)
+        | AdminAction::ListDead(_) => Some(Advice::NextStep),
+        _ => None,
     }
 }
 

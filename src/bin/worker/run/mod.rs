@@ -17,10 +17,9 @@ mod reporting;
 mod session;
 
 pub use job::cleanup::delete::{delete_if_elsewhere, delete_queue};
-pub use job::destination::instead_of_log;
 pub use job::list::{list_jobs, note_next_step};
 pub use job::lookup::{has_jobs, is_job, latest_here, locate_job, select_job};
-pub use job::next_step::note_if_done;
+pub use job::next_step::{Advice, add_job_details, note_if_done};
 pub use job::progress::added_workers::AddedWorkers;
 pub use job::store::Job;
 pub use join::{join, join_mistake};

@@ -26,6 +26,7 @@ pub fn settings(
         queue,
         worker_id,
         host: plan.fleet.host.to_owned(),
+        alias: None,
         slots: plan.slots,
         prefetch: prefetch.map_or(Prefetch::Unlimited, Prefetch::AtMost),
         prefetch_mode: plan.prefetch_mode,

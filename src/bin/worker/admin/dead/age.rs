@@ -22,6 +22,8 @@ pub fn describe_ages(config: &Config, count: u64, report: &Report) -> Option<Str
         connector: config.connector.without_retries(),
         management: None,
         instead_of_log: None,
+        lists: None,
+        has_hosts: false,
         delete_stream: None,
     };
 

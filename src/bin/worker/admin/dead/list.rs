@@ -2,9 +2,8 @@
 
 use super::letter::{Copies, Letter, Selection, emit};
 use super::letters::Purpose;
-use super::pending::note_pending_retries;
+use super::pending::note_totals;
 use super::session::Session;
-use super::summary::note_total;
 use crate::admin::config::Config;
 use crate::admin::status::terminal_size;
 use serde_json::json;
@@ -46,8 +45,7 @@ pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Resu
 
     print_entries(&entries, &copies, report);
 
-    note_total(config, letters.total(), report);
-    note_pending_retries(config, letters.total(), report);
+    note_totals(config, letters.total(), report);
     letters.finish(report)
 }
 

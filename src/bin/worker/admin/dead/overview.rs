@@ -2,7 +2,7 @@
 
 use super::grouping::CauseSummary;
 use wq_base::counted;
-use wq_base::output::without_middle;
+use wq_base::output::{Report, without_middle};
 
 /// The maximum number of causes that are listed.
 pub const MAX_CAUSES: usize = 4;
@@ -52,4 +52,11 @@ pub fn by_cause(
 
 pub fn input_lines(input: &str) -> Vec<String> {
     vec![format!("    {}", without_middle(input, INPUT_WIDTH))]
+}
+
+/// Prints `causes`, and then `hint`, which is the command line that shows more.
+pub(super) fn print(causes: &[CauseSummary], has_hosts: bool, hint: &str, report: &Report) {
+    let mut lines = by_cause(causes, has_hosts, input_lines);
+    lines.push(format!("details: {hint}"));
+    report.summary(&lines);
 }

@@ -2,10 +2,11 @@
 
 use super::cause::Cause;
 use super::grouping::{CauseSummary, Group, Grouping};
+use super::overview;
 use crate::admin::config::Config;
 use crate::admin::history_view::{awaiting_retry, latest_failures};
 use wq_base::output::Report;
-use wq_base::terms::{TASK, Term};
+use wq_base::terms::TASK;
 use wq_base::{counted, terms};
 use wq_observer::observe::{Observer, Snapshot};
 use wq_queue::task::Batches;
@@ -37,18 +38,47 @@ pub fn retry_causes(config: &Config, lists: Option<Batches>) -> Option<Vec<Cause
     )
 }
 
-/// Prints a note on where to find the errors of tasks that may be waiting for a retry, beside the given number of dead
-/// `letters`. Prints nothing if no task remains, or if the queue cannot be observed.
-pub(super) fn note_pending_retries(config: &Config, letters: u32, report: &Report) {
-    // For a plain queue, the note only explains why there is nothing to show.
-    if report.is_quiet() || (letters > 0 && !terms::is_job()) {
-        return;
+/// Prints the number of dead `letters`, and why other tasks wait for a retry.
+pub(super) fn note_totals(config: &Config, letters: u32, report: &Report) {
+    let remaining = observe_remaining(config, letters, report);
+
+    if !terms::is_job() {
+        let total = counted(letters.into(), "dead letter");
+        report.note(&format!("{total} in queue `{}`", config.dead_letters));
+    } else if letters > 0 || remaining.is_none() {
+        // A total of 0 would seem to contradict the failures that follow it.
+        let total = counted(letters.into(), "failed input");
+        report.note(&format!(
+            "{total} in job {} with no retries left",
+            config.queue.name
+        ));
     }
 
-    let Some(snapshot) = try_snapshot(config) else {
-        return;
-    };
-    if snapshot.remaining() == 0 {
+    if let Some(snapshot) = remaining {
+        note_remaining(config, &snapshot, letters, report);
+    }
+}
+
+/// Like [`note_totals`], without the number of dead letters.
+pub(super) fn note_pending_retries(config: &Config, letters: u32, report: &Report) {
+    if let Some(snapshot) = observe_remaining(config, letters, report) {
+        note_remaining(config, &snapshot, letters, report);
+    }
+}
+
+/// Returns the state of the queue, if it has remaining tasks that deserve a note beside this many dead `letters`.
+fn observe_remaining(config: &Config, letters: u32, report: &Report) -> Option<Snapshot> {
+    // For a plain queue, the note only explains why there is nothing to show.
+    if report.is_quiet() || (letters > 0 && !terms::is_job()) {
+        return None;
+    }
+    try_snapshot(config).filter(|snapshot| snapshot.remaining() > 0)
+}
+
+/// Prints the errors of the remaining tasks that wait for a retry, or says where to find them.
+fn note_remaining(config: &Config, snapshot: &Snapshot, letters: u32, report: &Report) {
+    let hint = config.queue.name.hint("worker", "history list --failed");
+    if terms::is_job() && note_retry_causes(config, &hint, report) {
         return;
     }
 
@@ -60,9 +90,8 @@ pub(super) fn note_pending_retries(config: &Config, letters: u32, report: &Repor
     }
 
     // A worker's failure count is lost when the worker exits, so consult the history, which outlasts the workers.
-    let retrying = awaiting_retry(config, None).min(snapshot.remaining());
+    let retrying = awaiting_retry(config, config.lists.clone()).min(snapshot.remaining());
     if retrying > 0 {
-        let hint = config.queue.name.hint("worker", "history list --failed");
         note_awaiting_retry(retrying, TASK.as_str(), &hint, report);
         return;
     }
@@ -71,12 +100,32 @@ pub(super) fn note_pending_retries(config: &Config, letters: u32, report: &Repor
         return;
     }
 
-    let final_failure = Term(
-        "a failed task becomes a dead letter",
-        "an input counts as failed",
-    );
-    let reason = format!("{final_failure} only after its last retry");
-    refer_to_status(&reason, config, report);
+    if terms::is_job() {
+        report.note(&format!(
+            "no input of job {} has failed for good so far",
+            config.queue.name
+        ));
+    } else {
+        refer_to_status(
+            "a failed task becomes a dead letter only after its last retry",
+            config,
+            report,
+        );
+    }
+}
+
+/// Prints why the inputs of a job wait for a retry, and returns whether any do. `hint` is the command line that lists
+/// all errors.
+pub fn note_retry_causes(config: &Config, hint: &str, report: &Report) -> bool {
+    let causes = retry_causes(config, config.lists.clone()).unwrap_or_default();
+    if causes.is_empty() {
+        return false;
+    }
+
+    let count = causes.iter().map(|cause| cause.count).sum();
+    report.note(&format!("{}:", describe_waiting(count, "input")));
+    overview::print(&causes, config.has_hosts, hint, report);
+    true
 }
 
 /// Observes the queue over a new connection, without retries. Returns `None` on any error.
@@ -97,13 +146,18 @@ fn refer_to_status(reason: &str, config: &Config, report: &Report) {
 /// Prints a note that `count` tasks wait for a retry. `noun` is the word for a task, and `hint` is the command line
 /// that lists the errors.
 pub fn note_awaiting_retry(count: u64, noun: &str, hint: &str, report: &Report) {
+    report.note(&format!(
+        "{}; to see the errors:",
+        describe_waiting(count, noun)
+    ));
+    report.line_on_stderr(&format!("  {hint}"));
+}
+
+fn describe_waiting(count: u64, noun: &str) -> String {
     let verbs = if count == 1 {
         "has failed and waits"
     } else {
         "have failed and wait"
     };
-    let tasks = counted(count, noun);
-
-    report.note(&format!("{tasks} {verbs} for a retry; to see the errors:"));
-    report.line_on_stderr(&format!("  {hint}"));
+    format!("{} {verbs} for a retry", counted(count, noun))
 }

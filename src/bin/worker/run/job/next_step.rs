@@ -1,13 +1,57 @@
 //! Tells the user how to continue a stopped job, or that nothing is left to do.
 
 use super::broker::{Broker, admin_config, with_connection};
+use super::destination::instead_of_log;
 use super::progress::figures::{Figures, JobStatus};
 use super::store::Job;
 use crate::admin;
 use wq_amqp::connector::Connector;
-use wq_base::counted;
 use wq_base::output::Report;
+use wq_base::{Fault, counted};
 use wq_observer::observe::Leftovers;
+
+/// How much is said about a stopped job.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Advice {
+    NextStep,
+    CausesAndNextStep,
+}
+
+/// Gives `config` what the administrative commands need to know about `job`.
+pub fn add_job_details(config: &mut admin::Config, job: &Job) {
+    config.instead_of_log = Some(instead_of_log(job));
+    config.lists = job.record.several_lists();
+    config.has_hosts = job.record.work().has_hosts();
+}
+
+/// Prints the failures of `job` grouped by cause, as the summary of its run has done.
+pub(super) fn note_causes(
+    job: &Job,
+    figures: Figures,
+    broker: &Broker,
+    connector: &Connector,
+    report: &Report,
+) -> Result<(), Fault> {
+    let mut config = admin_config(connector, &job.name)?;
+    add_job_details(&mut config, job);
+
+    if figures.dead > 0 {
+        admin::note_causes(
+            &config,
+            figures.dead,
+            &broker.job_hint("dead list", &job.name),
+            report,
+        );
+    }
+    if figures.left > 0 {
+        admin::note_retry_causes(
+            &config,
+            &broker.job_hint("history list --failed", &job.name),
+            report,
+        );
+    }
+    Ok(())
+}
 
 /// Says why `job` has stopped and how to continue it, unless it is running or has ended.
 pub(super) fn note(job: &Job, figures: Figures, has_queue: bool, broker: &Broker, report: &Report) {
@@ -50,7 +94,7 @@ pub(super) fn note_retries(
         return;
     };
 
-    let lists = (job.record.queues.later_lists > 0).then(|| job.record.batches());
+    let lists = job.record.several_lists();
     if let count @ 1.. = admin::awaiting_retry(&config, lists).min(figures.left) {
         let hint = broker.job_hint("history list --failed", &job.name);
         admin::note_awaiting_retry(count, "input", &hint, report);

@@ -216,7 +216,7 @@ impl Summary<'_> {
         }
 
         let record = &self.job.record;
-        let lists = (record.queues.later_lists > 0).then(|| record.batches());
+        let lists = record.several_lists();
         let causes = config.and_then(|config| admin::retry_causes(config, lists));
         self.failures
             .to_retry(&causes.unwrap_or_default(), record.work().has_hosts())

@@ -9,7 +9,7 @@ use super::worker_table::{WorkerRow, error_lines, worker_rows, worker_table};
 use crate::admin::not_obeying;
 use anstyle::Style;
 use wq_base::output::without_end;
-use wq_base::{counted, escape};
+use wq_base::{counted, escape, terms};
 
 /// The number of running tasks that `worker status` without `--watch` lists on a terminal. It is
 /// limited so that the summary does not scroll out of sight.
@@ -40,7 +40,13 @@ pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
             lines.extend(task_table(view, layout, usize::MAX));
         }
         Layout::Scrolling { width } => {
-            lines.extend(failure_lines(view, TERMINAL_ERRORS, width));
+            // The status of a stopped job is followed by the causes of its failures.
+            let max_errors = if terms::is_job() && view.snapshot.workers.is_empty() {
+                0
+            } else {
+                TERMINAL_ERRORS
+            };
+            lines.extend(failure_lines(view, max_errors, width));
             lines.extend(worker_table(workers, layout, usize::MAX, alert));
             lines.extend(task_table(view, layout, SCROLLING_TASKS + 1));
         }

@@ -8,6 +8,7 @@ use super::cleanup::delete::delete_jobs;
 use super::cleanup::prune::{KEPT_JOBS, is_pruned};
 use super::lookup::jobs_elsewhere;
 use super::next_step;
+use super::next_step::Advice;
 use super::progress::figures::{Figures, JobStatus, Progress};
 use super::progress::other_workers::Others;
 use super::record::word::display;
@@ -197,12 +198,15 @@ fn selected_jobs(args: &JobsArgs, only: Option<&QueueName>, broker: &Broker) -> 
 /// Prints how to continue `job`, if it has stopped. `common` must select the job's broker.
 pub fn note_next_step(
     job: &Job,
+    advice: Advice,
     common: &Common,
     given: &[GivenOption],
     connector: &Connector,
     report: &Report,
 ) -> Result<(), Fault> {
-    let is_open = |job: &Job| job.record.end.is_none() && !job.is_running() && !report.is_json();
+    let is_open = |job: &Job| {
+        job.record.end.is_none() && !job.is_running() && !report.is_json() && !report.is_quiet()
+    };
     let Some(job) = job.reload()?.filter(is_open) else {
         return Ok(());
     };
@@ -210,8 +214,10 @@ pub fn note_next_step(
     let count = |connection: &mut _| row_of(&job, connector, connection, report);
     if let Some(row) = with_connection(connector, report, count)? {
         let broker = Broker::offline(common, given, report)?;
+        if advice == Advice::CausesAndNextStep {
+            next_step::note_causes(&row.job, row.figures, &broker, connector, report)?;
+        }
         next_step::note(&row.job, row.figures, row.has_queue, &broker, report);
-        next_step::note_retries(&row.job, row.figures, &broker, connector, report);
     }
     Ok(())
 }

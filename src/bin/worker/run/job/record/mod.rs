@@ -346,6 +346,11 @@ impl Record {
         )
     }
 
+    /// Returns the batch IDs of the job's lists, if it has had several.
+    pub fn several_lists(&self) -> Option<Batches> {
+        (self.queues.later_lists > 0).then(|| self.batches())
+    }
+
     pub fn set_work(&mut self, work: Work) {
         self.command = work.command.into_iter().map(Word::from).collect();
         let options = work.options.into_iter();
