@@ -21,9 +21,11 @@ use crate::run::line::request::RunRequest;
 use crate::run::line::work::Work;
 use crate::run::reporting::joblog;
 use work_queue::cli::{Common, GivenOption};
+use wq_amqp::Connection;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind, counted, interrupt_handle, working_directory};
 use wq_observer::observe::Leftovers;
+use wq_queue::control::stream::pause_state;
 use wq_queue::queues::QueueName;
 
 /// Continues the job that `request` selects. If `request` has a command, it replaces the job's command.
@@ -99,14 +101,28 @@ fn find(
     let broker = Broker::for_job(common, &request.given, report)?;
     let (_handle, never) = interrupt_handle();
     let connector = broker.connector(admin::RETRY_FOR, &never, None)?;
-    let choice = with_connection(&connector, report, |connection| match name {
-        Some(name) => choice::named(name, &broker, connection, report),
-        None => choice::latest(&broker, connection, report),
+    let choice = with_connection(&connector, report, |connection| {
+        let choice = match name {
+            Some(name) => choice::named(name, &broker, connection, report)?,
+            None => choice::latest(&broker, connection, report)?,
+        };
+        warn_if_paused(&choice.job, &broker, connection, report);
+        Ok(choice)
     })?;
 
     choice.job.name.hint_as_job();
     warn_about_changed_list(&choice.job, &broker, report);
     Ok((broker, choice))
+}
+
+fn warn_if_paused(job: &Job, broker: &Broker, connection: &mut Connection, report: &Report) {
+    if job.record.end.is_none() && matches!(pause_state(connection, &job.name), Ok(Some(_))) {
+        let hint = broker.job_hint("resume", &job.name);
+        report.warn(&format!(
+            "job {} is paused; to end the pause: {hint}",
+            job.name
+        ));
+    }
 }
 
 /// Locks the chosen job, and returns it with its current record. Fails if another process is running it.

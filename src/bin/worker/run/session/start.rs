@@ -347,24 +347,33 @@ fn random_name(program: &OsStr) -> Option<QueueName> {
     format!("{stem}-{high:02x}{low:02x}").parse().ok()
 }
 
+/// Builds the error for a `name` that is in use, with the advice that suits the state of its job or queue.
 fn is_taken(name: &QueueName, broker: &Broker) -> Fault {
-    let (advice, commands) = if let Ok(Some(_)) = broker.store.find(name) {
-        let commands = vec![
-            broker.resume_hint(name),
-            broker.job_hint("delete --yes", name),
-        ];
-        ("continue that job, or discard it", commands)
-    } else {
-        let prefix = if broker.is_private {
-            "AMQP_URL=$(worker broker) "
-        } else {
-            ""
-        };
-        let delete = broker.hint(&format!("delete --yes {}", name.as_option("-q")));
-        (
-            "or discard that queue with all its tasks",
-            vec![format!("{prefix}{delete}")],
-        )
+    let delete = broker.job_hint("delete --yes", name);
+    let (advice, commands) = match broker.store.find(name) {
+        Ok(Some(job)) if job.record.end.is_some() => {
+            ("or discard that job, which has ended", vec![delete])
+        }
+        Ok(Some(job)) if job.is_running() => (
+            "or watch that job, which is running",
+            vec![broker.job_hint("status --watch", name)],
+        ),
+        Ok(Some(job)) => (
+            "continue that job, or discard it",
+            vec![broker.next_line(&job, false), delete],
+        ),
+        Ok(None) | Err(_) => {
+            let prefix = if broker.is_private {
+                "AMQP_URL=$(worker broker) "
+            } else {
+                ""
+            };
+            let delete = broker.hint(&format!("delete --yes {}", name.as_option("-q")));
+            (
+                "work on that queue with `worker` instead of `worker run`, or discard that queue with all its tasks",
+                vec![format!("{prefix}{delete}")],
+            )
+        }
     };
 
     let text = format!("the name `{name}` is in use; choose another, {advice}:");

@@ -18,7 +18,7 @@ use wq_observer::observe::{Leftovers, hold_time};
 use wq_private_broker as private;
 use wq_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
-const COUNTDOWN_SECONDS: u32 = 5;
+const TIME_TO_INTERRUPT: Duration = Duration::from_secs(5);
 
 const WHERE_TO_LOOK: &str =
     "`worker jobs` lists your jobs; a job on another broker needs the same --url or AMQP_URL again";
@@ -217,7 +217,7 @@ fn wait_and_count_leftovers(
     Leftovers::count(connection, &job.name)
 }
 
-/// Warns that `job` is resumed although the `newer` job has finished. On a terminal, counts down so that the user can
+/// Warns that `job` is resumed although the `newer` job has finished. On a terminal, waits so that the user can
 /// interrupt.
 pub fn announce_old_job(job: &Job, newer: &QueueName, report: &Report) {
     report.warn_always(&format!(
@@ -228,11 +228,10 @@ pub fn announce_old_job(job: &Job, newer: &QueueName, report: &Report) {
     ));
 
     if io::stderr().is_terminal() {
-        for seconds in (1..=COUNTDOWN_SECONDS).rev() {
-            report.warn_always(&format!(
-                "starting in {seconds}s; Ctrl+C leaves the job as it is"
-            ));
-            thread::sleep(Duration::from_secs(1));
-        }
+        report.warn_always(&format!(
+            "starting in {}s; Ctrl+C leaves the job as it is",
+            TIME_TO_INTERRUPT.as_secs()
+        ));
+        thread::sleep(TIME_TO_INTERRUPT);
     }
 }

@@ -3,6 +3,7 @@
 use crate::run::job::lookup::all_jobs;
 use crate::run::job::record::Kinship;
 use crate::run::job::store::Job;
+use crate::run::line::name::Name;
 use wq_base::output::Report;
 use wq_base::{Fault, counted};
 use wq_ledger::merging::{Merger, Verdicts};
@@ -29,6 +30,11 @@ pub fn merge(jobs: &[&Job], continued: usize, ledger: &Ledger) -> Result<Verdict
 
 /// Warns if resuming `job` would run inputs that a newer job with the same command line has already done.
 pub fn warn_if_superseded(job: &Job, report: &Report) {
+    // Such an input finds its output up to date.
+    if job.record.output().is_some() && !job.record.work().has(Name::Force) {
+        return;
+    }
+
     let is_newer = |other: &Job| {
         other.record.started_ms > job.record.started_ms
             && other.record.kinship(&job.record) == Some(Kinship::SameLine)
