@@ -145,6 +145,7 @@ fn with_advice<P: CommandLine>(
     // The program's own tip comes first, and also replaces the "similar option" that clap suggests.
     if let Some(tip) = word.and_then(|word| P::tip(word, subcommand.as_deref(), arguments)) {
         error.remove(ContextKind::SuggestedArg);
+        error.remove(ContextKind::SuggestedSubcommand);
         return with_tip(error, Some(tip));
     }
 

@@ -1,6 +1,7 @@
 //! The command line of `worker`: the options of a worker, or a subcommand.
 
 use super::broker_args::BrokerArgs;
+use super::guesses;
 use crate::admin::{AdminAction, AdminCommand, AdminFlags};
 use crate::consume::{HOST_LIST_TIP, WorkerArgs};
 use crate::run::{self, JobsArgs, RunArgs};
@@ -164,7 +165,7 @@ impl CommandLine for EntryArgs {
             )),
             Some(_) if names_job() => Some(format!("for this job, write --job {word}")),
             _ if is_second_host(word, arguments) => Some(HOST_LIST_TIP.to_owned()),
-            _ => None,
+            _ => guesses::tip(word, subcommand).map(str::to_owned),
         }
     }
 

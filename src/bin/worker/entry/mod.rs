@@ -3,6 +3,7 @@
 mod administer;
 mod args;
 mod broker_args;
+mod guesses;
 mod helpers;
 mod likely_job;
 
