@@ -81,6 +81,7 @@ pub struct TaskCommand {
     arguments: Arguments,
     is_for_run: bool,
     suspects: Suspects,
+    suspects_beside_input: Suspects,
     surprises: Option<Surprises>,
     mode: Mode,
     output: Option<OutputSettings>,
@@ -106,11 +107,12 @@ impl TaskCommand {
         });
 
         let words = [std::slice::from_ref(&config.program), &config.arguments].concat();
-        let surprises = if config.is_for_run {
-            Surprises::new(&words, config.line.is_some(), syntax)
-        } else {
-            None
-        };
+        let mut surprises = None;
+        let mut suspects_beside_input = Suspects::default();
+        if config.is_for_run {
+            surprises = Surprises::new(&words, config.line.is_some(), syntax);
+            suspects_beside_input = Suspects::beside_appended_input(&words, syntax);
+        }
 
         // Under `--transfer` the program may arrive only with the first task, so it cannot be looked up yet.
         let transferred_program = config.transfer.as_ref().and_then(Client::program);
@@ -125,6 +127,7 @@ impl TaskCommand {
             arguments: executable.arguments,
             is_for_run: config.is_for_run,
             suspects,
+            suspects_beside_input,
             surprises,
             mode: config.mode,
             output: config.output,
@@ -251,6 +254,11 @@ impl TaskCommand {
     /// returned only if it would have been filled from `body` had the user given `--fields` or `--colsep`.
     pub(super) fn unfilled_placeholder(&self, body: &[u8]) -> Option<Unfilled> {
         self.suspects.unfilled(body)
+    }
+
+    /// Like [`Self::unfilled_placeholder`], for a command to which `worker run` has appended its input.
+    pub(super) fn unfilled_beside_input(&self, body: &[u8]) -> Option<Unfilled> {
+        self.suspects_beside_input.unfilled(body)
     }
 
     /// Starts the command in `slot`, and returns its process ID. An error without an OS error code means that a

@@ -49,7 +49,10 @@ const QUOTED_CSV: &str = "a task looks like CSV with quotes, which --colsep does
     file with `new_task --csv FILE` and name its columns with `worker --fields`";
 
 const INPUT_AS_OPTION: &str = "an input begins with a dash, so the command may take it for an option; \
-    if it is a file name, write `./{}`, or `-- {}` if the command accepts that";
+    options of `worker run` go before the command; for a file name, write `./{}`, or `-- {}` if the command accepts that";
+
+const NEEDS_FIELDS: &str = "is a placeholder only with --fields, so the command gets it as it is; add that option, or \
+    `-I {}` if the braces are meant literally";
 
 const BRACES_IN_SCRIPT: &str = "the script did not read its task, and the braces in it are left as they \
     are; to use them as placeholders, \
@@ -112,6 +115,14 @@ fn warn_about_input(slot: &Slot, job: &DeliveredTask) {
     }
     if command.takes_input_as_option(job) {
         slot.warn_once(INPUT_AS_OPTION);
+    }
+
+    // A command without its task in the arguments is judged later, by whether it has read stdin.
+    if let Some(Unfilled { placeholder, .. }) = command.unfilled_beside_input(job.task.item()) {
+        if slot.is_new_warning(NEEDS_FIELDS) {
+            slot.outbox()
+                .warn_always(format!("`{placeholder}` {NEEDS_FIELDS}"));
+        }
     }
 }
 

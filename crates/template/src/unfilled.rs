@@ -103,6 +103,27 @@ impl Suspects {
         suspects
     }
 
+    /// Finds the names in braces in a command whose only placeholder is the final `{}` that `worker run` appends.
+    pub fn beside_appended_input(command: &[OsString], syntax: &Syntax) -> Self {
+        let Some((last, words)) = command.split_last() else {
+            return Self::default();
+        };
+        let line = words.join(" ".as_ref());
+        let line = line.as_encoded_bytes();
+
+        let is_appended = last == "{}" && !syntax.without_output().has_task_placeholder(line);
+        if !is_appended || syntax.custom().is_some() || is_format_string(line) {
+            return Self::default();
+        }
+
+        let texts =
+            braced_texts(line).filter(|(before, text)| !is_other_tools_syntax(before, text));
+        Self {
+            names: texts.map(|(_, text)| text.to_owned()).collect(),
+            ..Self::default()
+        }
+    }
+
     /// Returns the first literal text in braces that names a JSON field of `body`, or else the first that looks like a
     /// column number.
     pub fn unfilled(&self, body: &[u8]) -> Option<Unfilled> {
