@@ -74,6 +74,16 @@ impl<'a> Fields<'a> {
         texts
     }
 
+    /// Returns each value of this object, as a placeholder would pass it.
+    pub(crate) fn all_values(&self) -> Vec<Vec<u8>> {
+        let mut values = Vec::new();
+        self.for_each(|_, value| {
+            let text = serde_json::from_str(value.get()).unwrap_or_else(|_| value.get().to_owned());
+            values.push(text.into_bytes());
+        });
+        values
+    }
+
     fn add_texts(&self, depth: usize, texts: &mut Vec<String>) {
         self.for_each(|_, value| match Self::nested(value) {
             Some(nested) if depth > 0 => nested.add_texts(depth - 1, texts),

@@ -14,6 +14,7 @@ mod hints;
 mod line;
 mod output_name;
 mod parse;
+mod passed_values;
 mod path;
 mod shell;
 mod surprises;

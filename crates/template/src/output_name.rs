@@ -188,7 +188,7 @@ impl OutputTemplate {
         }
     }
 
-    fn values<'a>(&'a self, body: &'a [u8]) -> Result<Values<'a>, String> {
+    pub(crate) fn values<'a>(&'a self, body: &'a [u8]) -> Result<Values<'a>, String> {
         let input = Input {
             body,
             number: None,

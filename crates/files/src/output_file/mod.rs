@@ -16,6 +16,7 @@ mod file_info;
 mod fit;
 mod inventory;
 mod leftovers;
+mod maker;
 mod mark;
 mod replacement;
 mod rules;

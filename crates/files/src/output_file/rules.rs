@@ -31,6 +31,8 @@ pub(super) enum Inputs {
 pub(super) struct Origin {
     pub inputs: Inputs,
     pub is_same_command: bool,
+    /// Whether the command got other columns or fields than it would now.
+    pub has_other_values: bool,
     /// Whether something that the input named was lost while the command ran.
     pub has_consumed: bool,
     /// Whether the output still has the size and the time that the command has given it.
@@ -100,7 +102,8 @@ fn judge_without_force(facts: Facts) -> Decision {
         Some(origin) => origin.inputs == Inputs::Changed,
         None => facts.is_older_than_input,
     };
-    let is_from_other_command = origin.is_some_and(|origin| !origin.is_same_command);
+    let is_from_other_command =
+        origin.is_some_and(|origin| !origin.is_same_command || origin.has_other_values);
 
     if is_stale && facts.found.is_directory() {
         Decision::Skip(Skip::StaleDirectory)

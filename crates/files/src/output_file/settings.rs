@@ -22,6 +22,7 @@ pub enum ExtraFiles {
 #[derive(Clone, Debug)]
 pub struct OutputSettings {
     pub(super) template: OutputTemplate,
+    pub(super) command_line: OsString,
     pub(super) command_digest: u64,
     /// Whether the command gets the values from which the output's name is built. If it does not, a column that names
     /// the output is only a destination, and no input file.
@@ -43,6 +44,7 @@ pub struct OutputSettings {
 impl OutputSettings {
     pub fn new(template: OutputTemplate, command: &[OsString]) -> Self {
         Self {
+            command_line: command.join(" ".as_ref()),
             command_digest: short_digest(command.join("\0".as_ref()).as_encoded_bytes()),
             passes_name: template.has_placeholders_of(command),
             template,

@@ -44,7 +44,7 @@ pub(super) enum Role {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Stamp {
     pub role: Role,
-    /// For an output, the digest of the command. For an extra file, the digest of its output's name.
+    /// For an output, the digest of the command and its values. For an extra file, the digest of its output's name.
     pub maker: u64,
     /// The version of the stamped file itself.
     pub own: Version,

@@ -1,10 +1,10 @@
 //! The `--output` file of an input, and the facts that decide whether that file is made.
 
 use super::file_info::{FileInfo, Version, is_older};
-use super::rules::{self, Decision, Facts, Found, Origin};
+use super::rules::{self, Decision, Facts, Found, Inputs, Origin};
 use super::settings::OutputSettings;
 use super::stamp::{CONSUMED, Role, Stamp};
-use super::{parent, shown, tree};
+use super::{maker, parent, shown, tree};
 use std::ffi::OsStr;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -215,12 +215,35 @@ impl<'a> Target<'a> {
         }
 
         let stamp = Stamp::read(&self.path, Role::Output)?;
+        let inputs = stamp.compare(&survey.input_versions());
+        let command = self.settings.command_digest;
+
+        // An older stamp has no values. If an input file is gone, its name would look like a new value.
+        let has_known_values = stamp.maker != command && inputs == Inputs::Same;
         Some(Origin {
-            inputs: stamp.compare(&survey.input_versions()),
-            is_same_command: stamp.maker == self.settings.command_digest,
+            inputs,
+            is_same_command: maker::is_same_command(stamp.maker, command),
+            has_other_values: has_known_values
+                && self.settings.template.has_columns()
+                && stamp.maker != self.maker(survey),
             has_consumed: stamp.inputs.last() == Some(&CONSUMED),
             is_intact: stamp.is_intact(output),
         })
+    }
+
+    /// Returns the digest of the command for the output's stamp. A single value needs no place there, because it names
+    /// the output.
+    pub(super) fn maker(&self, survey: &Survey) -> u64 {
+        let settings = self.settings;
+        if !settings.template.has_columns() {
+            return settings.command_digest;
+        }
+
+        let values = settings
+            .template
+            .passed_values(&settings.command_line, self.body);
+        let files: Vec<&Path> = survey.input_files().map(|input| &*input.path).collect();
+        maker::with_values(settings.command_digest, &values, &files)
     }
 
     /// Whether replacing the output would replace the file at `name`, which leads to the same `file` as the output. It

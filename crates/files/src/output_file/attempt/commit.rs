@@ -111,7 +111,7 @@ impl Attempt<'_> {
 
         let stamp = Stamp {
             role: Role::Output,
-            maker: self.target.settings.command_digest,
+            maker: self.target.maker(after),
             own: result.version,
             inputs,
             next: first_extra,

@@ -24,6 +24,7 @@ fn facts(words: &str) -> Facts {
         origin: inputs.map(|(_, inputs)| Origin {
             inputs,
             is_same_command: !has("other-command"),
+            has_other_values: false,
             has_consumed: has("consumed"),
             is_intact: !has("edited"),
         }),
