@@ -1,6 +1,7 @@
 //! The end of a run: gathers the facts for the `ending`, and carries it out.
 
 use super::ending::{self, Deletion, Disposal, Errors, Facts, Plan, Stop};
+use super::older_jobs;
 use super::sink::LedgerSink;
 use super::{Origin, kind_of};
 use crate::admin::{self, AdminAction, Consent};
@@ -58,8 +59,23 @@ impl Conclusion<'_> {
         if let Some(fault) = ending.write_error {
             self.errors.insert(0, fault.into());
         }
+        let has_sound_results = facts
+            .stop
+            .verdict
+            .is_some_and(|verdict| !verdict.is_doubtful)
+            && self.errors.is_empty();
         let summary = self.summary(ending.figures, own_totals, facts);
         self.print(&summary, ending.code, report);
+
+        // An error is ignored, because it only leaves the older jobs as they were.
+        let has_files_here = summary.observed.missing.remarks().next().is_none();
+        if let Some(config) = self
+            .config
+            .as_ref()
+            .filter(|_| has_sound_results && has_files_here)
+        {
+            let _ = older_jobs::complete(&self.job, &config.connector.without_retries(), report);
+        }
         ending.code
     }
 

@@ -1,7 +1,8 @@
 //! Works on a job until it is finished or interrupted.
 //!
 //! - `start` prepares the session of a new job, and `resume` prepares a session for the short form of `--resume`.
-//!   `name_reuse` lets a new job with `--output` replace one of the same name.
+//!   `name_reuse` lets a new job with `--output` replace one of the same name, and `older_jobs` completes the jobs
+//!   whose files it has made.
 //! - `long_form` finds the job of a whole line, and `later_list` gives it the list. `carry_over` keeps the running
 //!   commands of added workers meanwhile.
 //! - The `review` of a list warns about inputs that are repeated or wrongly skipped.
@@ -17,6 +18,7 @@ mod halting;
 mod later_list;
 pub(super) mod long_form;
 mod name_reuse;
+mod older_jobs;
 mod partial_files;
 pub(super) mod resume;
 mod review;

@@ -1,4 +1,5 @@
-//! Saves the inputs that a job has left in its queues, before a new job replaces it. They may have come from a pipe.
+//! Reads the inputs that a job has left in its queues. They are saved if a new job replaces that job, because they may
+//! have come from a pipe, and discarded if a later job has done them.
 
 use crate::run::job::store::Job;
 use crossbeam_channel::never;
@@ -7,7 +8,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 use std::time::Duration;
-use wq_amqp::{Channel, Connection, ConsumeOptions, ConsumerEvent};
+use wq_amqp::{AckToken, Channel, Connection, ConsumeOptions, ConsumerEvent};
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, MOVE_STATE, counted, replace_file, state_home};
 use wq_files::output_file::short_digest;
@@ -21,18 +22,39 @@ const TASKS_PER_CONSUMER: u16 = 2000;
 /// A queue that delivers nothing for this long is counted again.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The inputs by their positions.
+/// The inputs by their positions, and the deliveries that have brought them.
 #[derive(Default)]
-pub struct UnfinishedInputs(BTreeMap<u64, Vec<u8>>);
+pub struct UnfinishedInputs {
+    bodies: BTreeMap<u64, Vec<u8>>,
+    tokens: Vec<AckToken>,
+}
 
 impl UnfinishedInputs {
     /// Reads the tasks of `job`, which stay in their queues. Returns `None` unless all come from the job's own list.
     pub fn read(job: &Job, connection: &mut Connection) -> Result<Option<Self>, Fault> {
-        let mut inputs = Self::default();
-        let channel = connection.channel()?;
+        Self::read_on(&connection.channel()?, job, connection)
+    }
 
+    /// Removes the tasks of `job` if all come from its own list, and returns whether they do. Unlike a purge, this
+    /// spares a task that is sent meanwhile.
+    pub fn discard(job: &Job, connection: &mut Connection) -> Result<bool, Fault> {
+        let channel = connection.channel()?;
+        let Some(inputs) = Self::read_on(&channel, job, connection)? else {
+            return Ok(false);
+        };
+
+        channel.ack_all(inputs.tokens)?;
+        Ok(true)
+    }
+
+    fn read_on(
+        channel: &Channel,
+        job: &Job,
+        connection: &mut Connection,
+    ) -> Result<Option<Self>, Fault> {
+        let mut inputs = Self::default();
         for queue in Leftovers::queues(connection, &job.name)? {
-            if !inputs.read_queue(job, &queue, &channel, connection)? {
+            if !inputs.read_queue(job, &queue, channel, connection)? {
                 return Ok(None);
             }
         }
@@ -68,11 +90,12 @@ impl UnfinishedInputs {
                     return Ok(consumer.cancel()?.is_empty() && count(connection)? == 0);
                 };
 
+                self.tokens.push(delivery.token);
                 let task = Task::from(delivery);
                 let Some(position) = batches.position_in_any_list(&task) else {
                     return Ok(false);
                 };
-                self.0.insert(position, task.body.to_vec());
+                self.bodies.insert(position, task.body.to_vec());
             }
 
             consumer.cancel()?;
@@ -83,18 +106,18 @@ impl UnfinishedInputs {
 
     /// Writes the inputs, if there are any, to a file that outlasts `job`, and names that file in a warning.
     pub fn save(&self, job: &Job, report: &Report) -> Result<(), Fault> {
-        if self.0.is_empty() {
+        if self.bodies.is_empty() {
             return Ok(());
         }
 
-        let has_newline = self.0.values().any(|input| input.contains(&b'\n'));
+        let has_newline = self.bodies.values().any(|input| input.contains(&b'\n'));
         let (terminator, format) = if has_newline {
             (b'\0', "for -0")
         } else {
             (b'\n', "as lines")
         };
         let mut list = Vec::new();
-        for input in self.0.values() {
+        for input in self.bodies.values() {
             list.extend(input);
             list.push(terminator);
         }
@@ -113,7 +136,7 @@ impl UnfinishedInputs {
 
         report.warn_always(&format!(
             "replacing job {name}, which has {}; only the new list runs, and what was unfinished is saved {format} in {}",
-            counted(self.0.len() as u64, "unfinished input"),
+            counted(self.bodies.len() as u64, "unfinished input"),
             path.display()
         ));
         Ok(())

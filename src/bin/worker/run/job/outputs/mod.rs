@@ -12,7 +12,7 @@ pub use owners::Owners;
 use super::store::Job;
 use owners::Claim;
 use rangemap::RangeSet;
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -20,6 +20,7 @@ use std::path::PathBuf;
 use wq_base::{Fault, Kind};
 use wq_files::output_file::OutputSettings;
 use wq_ledger::MAX_DIGESTS;
+use wq_ledger::matching::Digest;
 use wq_sender::ListRecord;
 use wq_template::OUT_COLUMN;
 
@@ -137,6 +138,16 @@ impl ClaimedPositions {
         }
         Ok(())
     }
+}
+
+/// Returns the digest of each input's output by the input's position. Inputs that own no output are left out.
+pub fn by_position(job: &Job) -> io::Result<HashMap<u64, Digest>> {
+    // An input claims its output after the directories above it.
+    let mut outputs = HashMap::new();
+    open_claims(job, |claim| {
+        outputs.insert(claim.position, claim.output);
+    })?;
+    Ok(outputs)
 }
 
 fn claims_path(job: &Job) -> PathBuf {

@@ -128,6 +128,15 @@ impl Source {
         (is_csv, options.map(|option| option.word.into()).collect())
     }
 
+    /// Whether both lists are the rows of a CSV file with the same name.
+    pub fn has_csv_file_of(&self, other: &Self) -> bool {
+        let (is_csv, _) = self.reading();
+        is_csv
+            && !self.files.is_empty()
+            && self.options == other.options
+            && self.lists == other.lists
+    }
+
     /// Returns the value of `-n`, the maximum number of lines that are grouped into one input.
     pub fn group(&self) -> Option<u32> {
         let mut options = self.options.iter().map(Word::to_option);
