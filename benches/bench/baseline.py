@@ -14,6 +14,8 @@ from .row import Contender, Goal, Row
 # For each row's key, the target for its first contender, divided by the same in the earlier release.
 TARGETS = {
     "broker-start": ("<=", 0.65),
+    "run-one": ("<=", 1.05),
+    "transfer-large": (">=", 0.95),
     "run-true": (">=", 0.95),
     "run-lines": (">=", 0.95),
     "run-output": (">=", 0.95),

@@ -184,7 +184,7 @@ def rows(quick: bool) -> list[Row]:
             "a whole job of one `echo`",
             "s",
             [ours(one, is_cold=False), parallel(one)],
-            [Goal("s", "<=", 2, peer="parallel")],
+            [Goal("s", "<=", 0.667, peer="parallel")],
         ),
         Row(
             "run-failing",
@@ -227,7 +227,7 @@ def rows(quick: bool) -> list[Row]:
             f"copy {FEW_FILES if quick else FILES:,} small files, {SLOTS} slots",
             "tasks/s",
             copiers(is_second_call=False),
-            [Goal("tasks/s", ">=", 1.8, peer="parallel")],
+            [Goal("tasks/s", ">=", 1.8, peer="parallel"), Goal("tasks/s", ">=", 0.7, peer="make -j")],
             note="Only ours syncs each file and its directory.",
         ),
         Row(

@@ -161,7 +161,7 @@ def rows(quick: bool) -> list[Row]:
     return [
         speed_row("transfer-small", small, round_trip=0, target=10),
         speed_row("transfer-small-far", small, round_trip=FAR, target=6),
-        speed_row("transfer-large", large, round_trip=0, target=0.95),
+        speed_row("transfer-large", large, round_trip=0, target=1),
         speed_row("transfer-large-far", large, round_trip=FAR, target=0.95),
         memory_row(Files(1, 50 * MB if quick else 1 * GB)),
     ]

@@ -1,7 +1,8 @@
 //! `worker run` and `worker jobs`.
 
-/// How the command line is read, and what it refuses.
 mod command_line;
+/// How the command line is read, and what it refuses.
+mod second_call;
 
 /// `--joblog`.
 mod joblog;

@@ -251,3 +251,31 @@ fn files_that_no_host_shares_count_with_a_warning() {
     );
     assert_eq!(count_outputs(&hosts), 0);
 }
+
+#[test]
+#[ignore = "needs sshd"]
+fn the_causes_of_failures_name_a_host_as_it_was_typed() {
+    let Some(hosts) = Hosts::new(&["a"]) else {
+        return;
+    };
+    let cause = "1 input on a (1): exit code 1";
+    let status = || {
+        env::spawn(worker(&hosts, "status --job last"))
+            .ended()
+            .expect(0)
+    };
+
+    env::spawn(worker(&hosts, "run -S a --retries 0 false ::: x"))
+        .ended()
+        .expect(1)
+        .says(cause);
+    status().says(cause);
+
+    let mut resumed = env::spawn(worker(
+        &hosts,
+        "run --verbose --retries 1 --backoff 1h --resume",
+    ));
+    resumed.message("input `x` failed");
+    resumed.stopped().expect(75).says(cause);
+    status().says(cause);
+}

@@ -1,0 +1,153 @@
+//! The second call says what has failed, and each line of advice leads somewhere.
+
+use crate::env::{Shell, replay};
+
+/// `states` prints the states of all jobs, the oldest first. `follow` runs the last line that a command prints.
+const FUNCTIONS: &str = r#"
+states() { worker jobs | awk 'NR > 1 { print $3 }' | xargs; }
+follow() { eval "$("$@" 2>&1 | tail -n 1)" 2>&1; }
+copy() { worker run -j 1 --retries 0 --output {}.bak "${@:2}" cp {} {out} ::: $1 2>&1; }
+"#;
+
+fn check(transcript: &str) {
+    let mut shell = Shell::new();
+    shell.run(FUNCTIONS);
+    replay(&mut shell, transcript);
+    shell.delete_jobs();
+}
+
+#[test]
+fn a_stopped_job_shows_its_causes_and_ends_with_the_line_that_finishes_it() {
+    check(
+        r"
+$ touch c; worker run -j 1 --retries 0 ls ::: a b c
+[exit 1]
+$ worker status --job last 2>&1
+note: 2 failed inputs with no retries left:
+2 inputs: exit code …No such file or directory
+    a
+    b
+$ for words in status dead 'dead list' resume 'dead replay'; do worker $words --job last 2>&1 | tail -n 1; done | uniq -c
+…5   worker run --resume ls-…
+$ touch a b; follow worker status --job last
+job ls-…: 2 done, 1 done earlier, after …
+$ for words in status dead resume; do worker $words --job last; done 2>&1 | grep 'worker run'
+[exit 1]
+",
+    );
+}
+
+#[test]
+fn inputs_that_wait_for_a_retry_show_their_causes() {
+    check(
+        r"
+$ worker run -j 1 --backoff 1h '[ {} = c ] && exec kill $PPID; echo bad header >&2; false' ::: a b c
+[exit 75]
+$ worker status --job last 2>&1; worker dead --job last 2>&1 | tee out
+2 inputs: exit code 1: bad header
+2 inputs: exit code 1: bad header
+$ grep '0 failed' out
+[exit 1]
+",
+    );
+}
+
+#[test]
+fn an_older_job_is_done_once_a_later_call_has_made_all_that_it_lacked() {
+    check(
+        r"
+$ touch a c; copy 'a b c d' --halt 1; copy 'a b c d'; states
+unfinished failed
+$ touch b d; copy b; states
+unfinished failed done
+$ copy 'd c b'; states
+done done done done
+$ worker jobs | awk 'NR == 2 { print $1 }' | xargs worker status --job
+waiting 0, running 0, delayed 0, dead 0
+$ worker run --resume 2>&1 | wc -l
+1
+",
+    );
+}
+
+#[test]
+fn an_older_job_keeps_what_a_later_call_has_not_done() {
+    check(
+        r"
+## The output that --force was to replace is still the old one.
+$ touch a.bak; copy a --force; copy a; states
+failed done
+## A task from outside the list.
+$ copy b -q $TASK_QUEUE; new_task other; touch b; copy b; states
+failed done failed done
+$ worker status
+waiting 1, running 0, delayed 0, dead 1
+## Another directory.
+$ copy c; (mkdir sub; cd sub; touch c; copy c); states
+… failed done failed done
+",
+    );
+}
+
+#[test]
+fn a_corrected_row_completes_the_job_in_which_it_failed() {
+    check(
+        r"
+$ rows() { printf 'id,file\n1,%s\n' $1 > rows.csv; worker run --retries 0 --csv rows.csv --output {id}.bak cp {file} {out}; }
+$ touch right; rows wrong; rows right; states
+done done
+",
+    );
+}
+
+#[test]
+fn only_another_value_that_the_command_gets_causes_a_note() {
+    check(
+        r"
+$ row() { printf 'id,file,day,unused\n%s\n' $1 > rows.csv; worker run --csv rows.csv --output {id}.txt 'echo {day} {file.} > {out}' 2>&1 | grep -c 'another command made' | cat; }
+$ mkdir in; touch in/a.x; for cells in in/a.x,1/2/27,u $PWD/in/a.x,1/2/27,u ./in/a.x,1/2/27,v in/a.x,3/2/27,u; do row 1,$cells; done | xargs
+0 0 0 1
+$ rm -r in; row 1,in/a.x,1/2/27,u; cat 1.txt
+0
+1/2/27 in/a
+$ size() { worker run $2 --output {1}.out 'echo {2} > {out}' ::: a ::: $1 2>&1 | grep -c 'another command made'; }
+$ (size 100; size 100; size 200; size 200 --force; size 200) | xargs
+0 0 1 0 0
+",
+    );
+}
+
+#[test]
+fn a_line_that_was_probably_meant_otherwise_says_how_to_write_it() {
+    check(
+        r#"
+$ echo '{"name":"ann"}' > list; worker run echo cards/{name} < list 2>&1
+warning: `{name}` is a placeholder only with --fields…
+$ (worker run -I {} echo {name} < list; worker run 'echo {} | grep -v {name}' < list; worker run echo {other} < list) 2>&1 | grep -e --fields
+[exit 1]
+$ worker run echo ::: a --dry-run 2>&1
+warning: …options of `worker run` go before the command…
+$ for words in retry failed list 'broker start'; do worker $words; done 2>&1 | grep tip
+…`worker run --resume`…
+…`worker dead`…
+…`worker jobs`…
+…`worker broker` alone…
+"#,
+    );
+}
+
+#[test]
+fn the_advice_for_a_name_in_use_or_a_pause_suits_the_job() {
+    check(
+        r"
+$ worker run -q $TASK_QUEUE --retries 0 ls ::: a; worker pause; touch a log
+$ worker run --resume $TASK_QUEUE 2> log & until grep -q 'taking no' log; do sleep 0.1; done
+$ worker run -q $TASK_QUEUE ls ::: a 2>&1
+…which is running:
+[exit 73]
+$ $(sed -n 's/.*to end the pause: //p' log | grep . || echo false) && wait $!
+$ worker run -q $TASK_QUEUE ls ::: a 2>&1 | grep -e --resume
+[exit 1]
+",
+    );
+}
