@@ -85,6 +85,11 @@ waiting 1, running 0, delayed 0, dead 1
 ## Another directory.
 $ copy c; (mkdir sub; cd sub; touch c; copy c); states
 … failed done failed done
+## A pause, another command under --force, and two inputs with one output.
+$ copy d; worker pause --job last; touch d; copy d
+$ copy e --force; worker run --force --output {}.bak touch {out} ::: e
+$ touch f.1 f.2; for inputs in 'f.1 f.2' f.2; do worker run --output {.}.out cp {} {out} ::: $inputs; done; states
+failed done failed done failed done failed done failed done failed done
 ",
     );
 }
@@ -94,8 +99,10 @@ fn a_corrected_row_completes_the_job_in_which_it_failed() {
     check(
         r"
 $ rows() { printf 'id,file\n1,%s\n' $1 > rows.csv; worker run --retries 0 --csv rows.csv --output {id}.bak cp {file} {out}; }
-$ touch right; rows wrong; rows right; states
+$ touch right; rows wrong; rows right 2> log; states
 done done
+$ cat $(sed -n 's/.* saved as lines in //p' log)
+…wrong…
 ",
     );
 }
@@ -148,6 +155,18 @@ $ worker run -q $TASK_QUEUE ls ::: a 2>&1
 $ $(sed -n 's/.*to end the pause: //p' log | grep . || echo false) && wait $!
 $ worker run -q $TASK_QUEUE ls ::: a 2>&1 | grep -e --resume
 [exit 1]
+",
+    );
+}
+
+#[test]
+fn a_success_does_not_outweigh_a_later_failure() {
+    check(
+        r"
+$ copy 'a b' -q $TASK_QUEUE; touch a; copy 'a b'
+[exit 1]
+$ rm a a.bak; worker run --resume $TASK_QUEUE; touch b; worker run --resume; states
+failed done
 ",
     );
 }

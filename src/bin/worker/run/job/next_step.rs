@@ -5,10 +5,12 @@ use super::destination::instead_of_log;
 use super::progress::figures::{Figures, JobStatus};
 use super::store::Job;
 use crate::admin;
+use wq_amqp::Connection;
 use wq_amqp::connector::Connector;
 use wq_base::output::Report;
 use wq_base::{Fault, counted};
 use wq_observer::observe::Leftovers;
+use wq_queue::control::stream::pause_state;
 
 /// How much is said about a stopped job.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -129,4 +131,19 @@ pub fn note_if_done(job: &Job, connector: &Connector, report: &Report) -> bool {
         counted(count, "task")
     ));
     true
+}
+
+/// Whether `job` is known to be paused.
+pub fn is_paused(job: &Job, connection: &mut Connection) -> bool {
+    matches!(pause_state(connection, &job.name), Ok(Some(_)))
+}
+
+pub fn warn_if_paused(job: &Job, broker: &Broker, connection: &mut Connection, report: &Report) {
+    if job.record.end.is_none() && is_paused(job, connection) {
+        let hint = broker.job_hint("resume", &job.name);
+        report.warn(&format!(
+            "job {} is paused; to end the pause: {hint}",
+            job.name
+        ));
+    }
 }

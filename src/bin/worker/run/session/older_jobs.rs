@@ -4,6 +4,7 @@ use super::count_with_workers;
 use super::unfinished_inputs::UnfinishedInputs;
 use crate::run::job::broker::with_connection;
 use crate::run::job::cleanup::prune::KEPT_JOBS;
+use crate::run::job::next_step::is_paused;
 use crate::run::job::outputs;
 use crate::run::job::record::transition::{Outcome, Transition};
 use crate::run::job::record::{End, Kinship, Record};
@@ -12,8 +13,8 @@ use crate::run::line::name::Name;
 use std::collections::HashSet;
 use wq_amqp::Connection;
 use wq_amqp::connector::Connector;
-use wq_base::Fault;
 use wq_base::output::Report;
+use wq_base::{Fault, counted};
 use wq_ledger::matching::Digest;
 use wq_ledger::{Entry, Ledger};
 use wq_slots::sink::Ending;
@@ -21,7 +22,8 @@ use wq_slots::sink::Ending;
 /// The inputs that have succeeded in a job, and their outputs.
 struct Made<'a> {
     record: &'a Record,
-    inputs: HashSet<Digest>,
+    /// Each input with its output, unless it owns none.
+    inputs: HashSet<(Digest, Option<Digest>)>,
     outputs: HashSet<Digest>,
 }
 
@@ -33,7 +35,7 @@ pub fn complete(job: &Job, connector: &Connector, report: &Report) -> Result<(),
 
     // The limit bounds the cost for a line that has failed every night for a year.
     let mut older = job.store().jobs();
-    older.retain(|old| may_stand_in_for(&job.record, &old.record));
+    older.retain(|old| may_stand_in_for(&job.record, old));
     older.truncate(KEPT_JOBS);
     if older.is_empty() {
         return Ok(());
@@ -50,18 +52,23 @@ pub fn complete(job: &Job, connector: &Connector, report: &Report) -> Result<(),
     Ok(())
 }
 
-/// Whether an input that has succeeded in the job `new` would be up to date if the job `old` were resumed.
-fn may_stand_in_for(new: &Record, old: &Record) -> bool {
+/// Whether a success in the job `new` does the work that `old_job` has left undone for the same input.
+fn may_stand_in_for(new: &Record, old_job: &Job) -> bool {
+    let old = &old_job.record;
     let is_open = old.end.is_none() && old.sent.is_some() && old.started_ms < new.started_ms;
     if !is_open || !old.has_outputs_of(new) || !old.treats_inputs_like(new) {
         return false;
     }
 
-    // A job with several lists may have successes from before `old`, unless the outcomes of `old` have corrected them.
-    let has_consulted_old = new.consults_others && old.kinship(new) == Some(Kinship::SameLine);
-    let are_successes_later = new.queues.later_lists == 0 || has_consulted_old;
-    let has_files_to_force = old.work().has(Name::Force) && !new.work().has(Name::Force);
-    are_successes_later && !has_files_to_force
+    // Without `--force`, the file of any command would be up to date if `old` were resumed.
+    let is_same_line = old.kinship(new) == Some(Kinship::SameLine);
+    if old.work().has(Name::Force) && !(is_same_line && new.work().has(Name::Force)) {
+        return false;
+    }
+
+    // A success must not outweigh a later failure. Those of an earlier list count only if `old` has corrected them.
+    let has_consulted_old = new.consults_others && is_same_line;
+    (new.queues.later_lists == 0 || has_consulted_old) && old_job.is_unchanged_since(new.started_ms)
 }
 
 fn complete_if_made(
@@ -75,97 +82,125 @@ fn complete_if_made(
     };
     let Some(mut old) = shown
         .reload()?
-        .filter(|old| may_stand_in_for(made.record, &old.record))
+        .filter(|old| may_stand_in_for(made.record, old))
     else {
         return Ok(());
     };
 
     let ledger = old.read_ledger()?;
     let totals = ledger.totals();
-    if totals.held_successes > 0
-        || totals.is_shared
-        || !made.has_all_that_is_lacking(&old, &ledger)?
-    {
+    if totals.held_successes > 0 || totals.is_shared {
         return Ok(());
     }
+    let Some(edited_rows) = made.cover(&old, &ledger)? else {
+        return Ok(());
+    };
 
-    if with_connection(connector, report, |connection| {
-        discard_tasks(&old, connection)
-    })? {
-        record_as_done(&mut old)?;
-    }
-    Ok(())
+    with_connection(connector, report, |connection| {
+        finish(&mut old, &edited_rows, connection, report)
+    })
 }
 
 impl<'a> Made<'a> {
     fn by(job: &'a Job) -> Result<Self, Fault> {
         let ledger = job.read_ledger()?;
-        let if_done = |(position, digest)| ledger.has_succeeded(position).then_some(digest);
+        let outputs = outputs::by_position(job)?;
 
-        let inputs =
-            job.read_digests(|digests| (1..).zip(digests).filter_map(if_done).collect())?;
-        let outputs = outputs::by_position(job).unwrap_or_default();
+        let inputs: HashSet<_> = job.read_digests(|digests| {
+            let done = (1..)
+                .zip(digests)
+                .filter(|(position, _)| ledger.has_succeeded(*position));
+            done.map(|(position, input)| (input, outputs.get(&position).copied()))
+                .collect()
+        })?;
         Ok(Self {
             record: &job.record,
+            outputs: inputs.iter().filter_map(|(_, output)| *output).collect(),
             inputs,
-            outputs: outputs.into_iter().filter_map(if_done).collect(),
         })
     }
 
-    /// Whether each input of `old` has succeeded, there or here. `ledger` has the outcomes of `old`.
-    fn has_all_that_is_lacking(&self, old: &Job, ledger: &Ledger) -> Result<bool, Fault> {
-        // A corrected row of a CSV file is another input with the same output.
+    /// Returns `None` unless each input of `old` has succeeded, here or according to its `ledger`. Otherwise returns the
+    /// positions of the rows of a CSV file that have succeeded only after an edit, as another input with the same output.
+    fn cover(&self, old: &Job, ledger: &Ledger) -> Result<Option<HashSet<u64>>, Fault> {
         let sources = old.record.source.as_ref().zip(self.record.source.as_ref());
         let has_same_file = sources.is_some_and(|(old, new)| old.has_csv_file_of(new));
-        let row_outputs = if has_same_file {
-            outputs::by_position(old).ok()
-        } else {
-            None
-        };
-        let has_output = |position| {
-            let output = row_outputs
-                .as_ref()
-                .and_then(|outputs| outputs.get(&position));
-            output.is_some_and(|output| self.outputs.contains(output))
-        };
+        let outputs = outputs::by_position(old)?;
 
         old.read_digests(|digests| {
-            (1..=ledger.last_input()).all(|position| {
-                let has_input = digests
-                    .next()
-                    .is_some_and(|input| self.inputs.contains(&input));
-                has_input || ledger.has_succeeded(position) || has_output(position)
-            })
+            let mut edited_rows = HashSet::new();
+            for position in 1..=ledger.last_input() {
+                let input = digests.next()?;
+                let output = outputs.get(&position).copied();
+                if ledger.has_succeeded(position) || self.inputs.contains(&(input, output)) {
+                    continue;
+                }
+
+                if !has_same_file || !self.outputs.contains(&output?) {
+                    return None;
+                }
+                edited_rows.insert(position);
+            }
+            Some(edited_rows)
         })
     }
 }
 
-/// Empties the queues of `job`, and returns whether it has done so. They stay as they are if they have a worker, or a
-/// task from outside the job's list.
-fn discard_tasks(job: &Job, connection: &mut Connection) -> Result<bool, Fault> {
+/// Records `job` as done, and removes its tasks. Does nothing if it has a worker, a pause, or a task from outside its
+/// list.
+fn finish(
+    job: &mut Job,
+    edited_rows: &HashSet<u64>,
+    connection: &mut Connection,
+    report: &Report,
+) -> Result<(), Fault> {
     let (has_workers, _) = count_with_workers(connection, &job.name)?;
-    if has_workers {
-        return Ok(false);
+    if has_workers || is_paused(job, connection) {
+        return Ok(());
     }
-    UnfinishedInputs::discard(job, connection)
+
+    let channel = connection.channel()?;
+    let Some(mut unfinished) = UnfinishedInputs::read_on(&channel, job, connection)? else {
+        return Ok(());
+    };
+
+    // What looks like an edited row may be other work that has the same output.
+    unfinished
+        .bodies
+        .retain(|position, _| edited_rows.contains(position));
+    if !unfinished.bodies.is_empty() {
+        let place = unfinished.write(job)?;
+        let rows = counted(unfinished.bodies.len() as u64, "edited row");
+        report.note(&format!(
+            "job {} is done too; its version of {rows} is saved {place}",
+            job.name
+        ));
+    }
+
+    // Unlike a purge, acknowledging spares a task that is sent meanwhile.
+    let successes = record_successes(job)?;
+    channel.ack_all(unfinished.tokens)?;
+
+    job.advance(Transition::Concluded(Outcome {
+        end: Some(End::Succeeded),
+        successes: Some(successes),
+        stale_tasks: Some(0),
+        ..Outcome::default()
+    }))
 }
 
-fn record_as_done(job: &mut Job) -> Result<(), Fault> {
+/// Records every input of `job` as done, and returns their number.
+fn record_successes(job: &Job) -> Result<u64, Fault> {
     let (mut ledger, mut journal) = job.open_ledger()?;
     for position in 1..=ledger.last_input() {
         if !ledger.has_succeeded(position) {
             ledger.apply(&Entry::settled(position, Ending::Done));
         }
     }
+
     let written = journal
         .rewrite(&ledger)
         .and_then(|()| journal.close(&ledger));
     written.map_err(|error| job.cannot_write(&error))?;
-
-    job.advance(Transition::Concluded(Outcome {
-        end: Some(End::Succeeded),
-        successes: Some(ledger.totals().inputs.done),
-        stale_tasks: Some(0),
-        ..Outcome::default()
-    }))
+    Ok(ledger.totals().inputs.done)
 }

@@ -8,6 +8,7 @@ use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::directory::{exec_in_directory, relocate};
 use crate::run::job::lookup::choice::{self, Choice};
 use crate::run::job::lookup::select_job;
+use crate::run::job::next_step::warn_if_paused;
 use crate::run::job::progress::other_jobs;
 use crate::run::job::record::environment::Needs;
 use crate::run::job::record::place::Place;
@@ -21,11 +22,9 @@ use crate::run::line::request::RunRequest;
 use crate::run::line::work::Work;
 use crate::run::reporting::joblog;
 use work_queue::cli::{Common, GivenOption};
-use wq_amqp::Connection;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind, counted, interrupt_handle, working_directory};
 use wq_observer::observe::Leftovers;
-use wq_queue::control::stream::pause_state;
 use wq_queue::queues::QueueName;
 
 /// Continues the job that `request` selects. If `request` has a command, it replaces the job's command.
@@ -113,16 +112,6 @@ fn find(
     choice.job.name.hint_as_job();
     warn_about_changed_list(&choice.job, &broker, report);
     Ok((broker, choice))
-}
-
-fn warn_if_paused(job: &Job, broker: &Broker, connection: &mut Connection, report: &Report) {
-    if job.record.end.is_none() && matches!(pause_state(connection, &job.name), Ok(Some(_))) {
-        let hint = broker.job_hint("resume", &job.name);
-        report.warn(&format!(
-            "job {} is paused; to end the pause: {hint}",
-            job.name
-        ));
-    }
 }
 
 /// Locks the chosen job, and returns it with its current record. Fails if another process is running it.

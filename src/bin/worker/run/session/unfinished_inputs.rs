@@ -25,8 +25,8 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The inputs by their positions, and the deliveries that have brought them.
 #[derive(Default)]
 pub struct UnfinishedInputs {
-    bodies: BTreeMap<u64, Vec<u8>>,
-    tokens: Vec<AckToken>,
+    pub bodies: BTreeMap<u64, Vec<u8>>,
+    pub tokens: Vec<AckToken>,
 }
 
 impl UnfinishedInputs {
@@ -35,19 +35,8 @@ impl UnfinishedInputs {
         Self::read_on(&connection.channel()?, job, connection)
     }
 
-    /// Removes the tasks of `job` if all come from its own list, and returns whether they do. Unlike a purge, this
-    /// spares a task that is sent meanwhile.
-    pub fn discard(job: &Job, connection: &mut Connection) -> Result<bool, Fault> {
-        let channel = connection.channel()?;
-        let Some(inputs) = Self::read_on(&channel, job, connection)? else {
-            return Ok(false);
-        };
-
-        channel.ack_all(inputs.tokens)?;
-        Ok(true)
-    }
-
-    fn read_on(
+    /// Like [`Self::read`], but holds the tasks on `channel`, where the caller may acknowledge them.
+    pub fn read_on(
         channel: &Channel,
         job: &Job,
         connection: &mut Connection,
@@ -110,6 +99,16 @@ impl UnfinishedInputs {
             return Ok(());
         }
 
+        let place = self.write(job)?;
+        report.warn_always(&format!(
+            "replacing job {}, which has {}; only the new list runs, and what was unfinished is saved {place}",
+            job.name, counted(self.bodies.len() as u64, "unfinished input"),
+        ));
+        Ok(())
+    }
+
+    /// Writes the inputs to a file that outlasts `job`, and describes that file, as in "as lines in PATH".
+    pub fn write(&self, job: &Job) -> Result<String, Fault> {
         let has_newline = self.bodies.values().any(|input| input.contains(&b'\n'));
         let (terminator, format) = if has_newline {
             (b'\0', "for -0")
@@ -134,12 +133,7 @@ impl UnfinishedInputs {
             Fault::new(Kind::InputOutput, text)
         })?;
 
-        report.warn_always(&format!(
-            "replacing job {name}, which has {}; only the new list runs, and what was unfinished is saved {format} in {}",
-            counted(self.bodies.len() as u64, "unfinished input"),
-            path.display()
-        ));
-        Ok(())
+        Ok(format!("{format} in {}", path.display()))
     }
 }
 

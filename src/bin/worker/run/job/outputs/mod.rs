@@ -141,12 +141,13 @@ impl ClaimedPositions {
 }
 
 /// Returns the digest of each input's output by the input's position. Inputs that own no output are left out.
-pub fn by_position(job: &Job) -> io::Result<HashMap<u64, Digest>> {
+pub fn by_position(job: &Job) -> Result<HashMap<u64, Digest>, Fault> {
     // An input claims its output after the directories above it.
     let mut outputs = HashMap::new();
     open_claims(job, |claim| {
         outputs.insert(claim.position, claim.output);
-    })?;
+    })
+    .map_err(|error| job.cannot_write(&error))?;
     Ok(outputs)
 }
 

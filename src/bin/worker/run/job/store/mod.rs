@@ -18,6 +18,7 @@ use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, MOVE_STATE, replace_file};
 use wq_ledger::matching::{Digest, Matcher};
@@ -111,6 +112,18 @@ impl Job {
     /// Reads the job's record again. Returns `None` if the job has been removed.
     pub fn reload(&self) -> Result<Option<Self>, Fault> {
         Self::load(self.path.clone())
+    }
+
+    /// Whether the job's latest run has last changed the record before `time_ms`, in milliseconds since 1970.
+    pub fn is_unchanged_since(&self, time_ms: u64) -> bool {
+        let modified = self
+            .file(RECORD_FILE)
+            .metadata()
+            .and_then(|file| file.modified());
+        let since_epoch = modified
+            .ok()
+            .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        since_epoch.is_some_and(|time| time.as_millis() <= time_ms.into())
     }
 
     pub fn store(&self) -> Store {
