@@ -120,6 +120,8 @@ $ rm -r in; row 1,in/a.x,1/2/27,u; cat 1.txt
 $ size() { worker run $2 --output {1}.out 'echo {2} > {out}' ::: a ::: $1 2>&1 | grep -c 'another command made'; }
 $ (size 100; size 100; size 200; size 200 --force; size 200) | xargs
 0 0 1 0 0
+$ (size v1/m --force; mkdir -p v1/m v2/m; size ./v1/m/; size $(pwd -P)/v1/m; size v2/m) | xargs
+0 0 0 1
 ",
     );
 }

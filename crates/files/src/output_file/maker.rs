@@ -1,9 +1,10 @@
 //! The digest by which a stamp remembers the command that has made an output, and the values that it got.
 
-use super::{parent, short_digest};
+use super::short_digest;
+use std::env;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
-use std::path::Path;
+use std::path::{Component, Path, PathBuf};
 
 /// The bits of a command's digest that its values change.
 const VALUE_BITS: u64 = 0xffff_ffff;
@@ -20,7 +21,7 @@ pub(super) fn with_values(command: u64, values: &[Vec<u8>], input_files: &[&Path
     for value in values {
         let path = Path::new(OsStr::from_bytes(value));
         if !input_files.contains(&path) {
-            text.extend(without_spelling(path).as_bytes());
+            text.extend(without_spelling(path).as_os_str().as_bytes());
         }
         text.push(0);
     }
@@ -28,11 +29,14 @@ pub(super) fn with_values(command: u64, values: &[Vec<u8>], input_files: &[&Path
     command ^ (short_digest(&text) & VALUE_BITS)
 }
 
-/// Returns only the last part of a `value` that is a path, such as a directory. A date or a URL stays whole.
-fn without_spelling(value: &Path) -> &OsStr {
-    let whole = value.as_os_str();
-    match value.file_name() {
-        Some(name) if name != whole && parent(value).is_dir() => name,
-        _ => whole,
-    }
+/// Spells a `value` that may be a path relative to the working directory, without `./` and a final slash.
+fn without_spelling(value: &Path) -> PathBuf {
+    let directory = value
+        .is_absolute()
+        .then(env::current_dir)
+        .and_then(Result::ok);
+    let relative = directory.and_then(|directory| value.strip_prefix(directory).ok());
+
+    let parts = relative.unwrap_or(value).components();
+    parts.filter(|part| *part != Component::CurDir).collect()
 }
