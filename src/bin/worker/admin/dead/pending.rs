@@ -1,4 +1,5 @@
-//! The tasks that have failed and are no dead letters yet, because their retries wait at the end of the work queue.
+//! The failures that only the history shows, because their retries wait at the end of the work queue, and the causes of
+//! final failures for a command that must not hold the dead letters.
 
 use super::cause::Cause;
 use super::grouping::{CauseSummary, Group, Grouping};
@@ -9,12 +10,39 @@ use wq_base::output::Report;
 use wq_base::terms::TASK;
 use wq_base::{counted, terms};
 use wq_observer::observe::{Observer, Snapshot};
+use wq_queue::history::Outcome;
 use wq_queue::task::Batches;
 
 /// Returns why the tasks that wait for a retry have failed, the most frequent cause first. Returns `None` if the history
 /// cannot be read. With `lists`, only the tasks of the job's latest list count.
 pub fn retry_causes(config: &Config, lists: Option<Batches>) -> Option<Vec<CauseSummary>> {
-    let failures = latest_failures(config, lists, |header, attempt| {
+    recorded_causes(config, lists, Outcome::Failed)
+}
+
+/// Prints why `count` inputs of a job have failed for good. `hint` is the command line that lists them. The dead letters
+/// are not read, because that would hold up `worker wait`.
+pub fn note_causes(config: &Config, count: u64, hint: &str, report: &Report) {
+    let causes = recorded_causes(config, config.lists.clone(), Outcome::Dead).unwrap_or_default();
+    let recorded: u64 = causes.iter().map(|cause| cause.count).sum();
+
+    let mut heading = format!("{} with no retries left", counted(count, "failed input"));
+    if recorded > count {
+        heading = format!(
+            "{heading}, and {} replayed or dropped since",
+            recorded - count
+        );
+    }
+    report.note(&format!("{heading}:"));
+    overview::print(&causes, config.has_hosts, hint, report);
+}
+
+/// Groups the tasks whose latest attempt in the history has this `outcome`.
+fn recorded_causes(
+    config: &Config,
+    lists: Option<Batches>,
+    outcome: Outcome,
+) -> Option<Vec<CauseSummary>> {
+    let failures = latest_failures(config, lists, outcome, |header, attempt| {
         let error = attempt.error.as_deref().unwrap_or_default();
         let stderr = attempt.stderr.as_deref().unwrap_or_default();
         let body = attempt.body.as_bytes();

@@ -3,16 +3,12 @@
 use super::grouping::{CauseSummary, Group, Grouping, MAX_CAUSES};
 use super::letter::{Copies, Letter, Selection};
 use super::letters::{Letters, Purpose};
-use super::overview;
 use super::pending::note_totals;
 use super::session::Session;
 use crate::admin::config::Config;
-use wq_base::output::{Report, Verbosity};
+use wq_base::output::Report;
 use wq_base::{Fault, counted};
 use wq_queue::task::Task;
-
-/// The most dead letters that `worker status` reads, which takes about a second.
-const MAX_UNASKED: u64 = 10_000;
 
 /// Prints the causes of the selected dead letters, the most frequent first.
 pub fn summarize(config: &Config, selection: &Selection, report: &mut Report) -> Result<(), Fault> {
@@ -55,28 +51,6 @@ pub fn causes(config: &Config, report: &mut Report) -> Result<Vec<CauseSummary>,
         report,
     )?;
     Ok(groups.into_iter().map(Group::into_summary).collect())
-}
-
-/// Prints why `count` inputs of a job have failed for good. `hint` is the command line that lists them. The user has not
-/// asked for the dead letters, so they are read only if that is quick and harmless.
-pub fn note_causes(config: &Config, count: u64, hint: &str, report: &Report) {
-    let mut silent = report.for_thread(Verbosity::Quiet);
-    let is_free = |session: Session| {
-        session.can_read_without_loss() && matches!(session.has_readers(), Ok(false))
-    };
-    let may_read = count <= MAX_UNASKED
-        && Session::open(config, &config.dead_letters, &silent).is_ok_and(is_free);
-    let causes = if may_read {
-        causes(config, &mut silent).unwrap_or_default()
-    } else {
-        Vec::new()
-    };
-
-    report.note(&format!(
-        "{} with no retries left:",
-        counted(count, "failed input")
-    ));
-    overview::print(&causes, config.has_hosts, hint, report);
 }
 
 /// Returns the selected letters grouped by cause, and the number of all letters in the queue.

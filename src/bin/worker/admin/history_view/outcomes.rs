@@ -34,14 +34,16 @@ pub fn attempts(
 /// Returns how many tasks have failed and still have a retry to come, or 0 if the history cannot be read. If
 /// `lists` (the batch IDs of a job's successive input lists) is given, only the tasks of the latest list count.
 pub fn awaiting_retry(config: &Config, lists: Option<Batches>) -> u64 {
-    latest_failures(config, lists, |_, _| ()).map_or(0, |failures| failures.len() as u64)
+    latest_failures(config, lists, Outcome::Failed, |_, _| ())
+        .map_or(0, |failures| failures.len() as u64)
 }
 
-/// Returns what `describe` makes of the latest failure of each task that has a retry to come, in the order of the tasks.
+/// Returns what `describe` makes of the latest failure of each task that has this `outcome`, in the order of the tasks.
 /// Returns `None` if the history cannot be read.
 pub fn latest_failures<T>(
     config: &Config,
     lists: Option<Batches>,
+    outcome: Outcome,
     describe: impl Fn(&Header, &Attempt<'_>) -> T,
 ) -> Option<Vec<T>> {
     let scope = Scope {
@@ -53,7 +55,7 @@ pub fn latest_failures<T>(
     let mut failures = BTreeMap::new();
     let mut connection = config.connector.without_retries().connect().ok()?;
     let has_history = reader.read(&mut connection, |header, attempt| {
-        if attempt.outcome == Outcome::Failed {
+        if attempt.outcome == outcome {
             failures.insert(attempt.task_number(), describe(header, attempt));
         }
         ControlFlow::Continue(())
@@ -63,6 +65,6 @@ pub fn latest_failures<T>(
     if !has_history.ok()? {
         return None;
     }
-    failures.retain(|number, _| reader.accounts().awaits_retry(*number));
+    failures.retain(|number, _| reader.accounts().outcome_of(*number) == Some(outcome));
     Some(failures.into_values().collect())
 }

@@ -60,10 +60,10 @@ impl Accounts {
         (totals, gaps)
     }
 
-    /// Whether the task with this `number` is among those asked about, and its retry has no outcome yet.
-    pub fn awaits_retry(&self, number: u128) -> bool {
-        let task = self.tasks.get(&number);
-        task.is_some_and(|task| task.is_in_scope && task.outcome == Outcome::Failed)
+    /// Returns the latest outcome of the task with this `number`, if it is among those asked about.
+    pub fn outcome_of(&self, number: u128) -> Option<Outcome> {
+        let task = self.tasks.get(&number)?;
+        task.is_in_scope.then_some(task.outcome)
     }
 
     /// Adds up the sent tasks, from the senders' records and the number of attempted tasks in each batch.
