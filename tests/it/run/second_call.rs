@@ -172,3 +172,15 @@ failed done
 ",
     );
 }
+
+#[test]
+fn the_advice_after_an_edit_of_the_list_reads_it_again_and_keeps_the_file_of_stdout() {
+    check(
+        r"
+$ touch a b; printf 'a\ntypo\n' > list; worker run --retries 0 ls :::: list > out
+[exit 1]
+$ sed -i s/typo/b/ list; follow worker status --job last && xargs < out
+a b
+",
+    );
+}

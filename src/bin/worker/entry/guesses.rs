@@ -8,7 +8,7 @@ pub(super) fn tip(word: &str, subcommand: Option<&str>) -> Option<&'static str> 
     Some(match (subcommand, word) {
         (
             None | Some("dead"),
-            "retry" | "rerun" | "requeue" | "replay" | "restart" | "continue",
+            "retry" | "rerun" | "requeue" | "replay" | "restart" | "continue" | "--resume",
         ) => RETRY,
         (None, "failed" | "failures" | "errors") => "`worker dead` shows what has failed, and why",
         (None | Some("jobs"), "list" | "queues") => "`worker jobs` lists the jobs",

@@ -139,7 +139,7 @@ impl Broker {
         whole_line(
             job,
             &self.access_options,
-            &destination::current_redirection(),
+            &destination::latest_redirection(job),
         )
     }
 

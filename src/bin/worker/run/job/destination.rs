@@ -174,6 +174,14 @@ pub fn redirection(job: &Job) -> String {
     file.map_or_else(String::new, |path| appending_to(&path.to_path()))
 }
 
+/// Returns the shell redirection that appends to this process's stdout file, or else to that of `job`, if any.
+pub fn latest_redirection(job: &Job) -> String {
+    match stdout_file() {
+        Some(_) => current_redirection(),
+        None => redirection(job),
+    }
+}
+
 /// Returns the shell redirection that appends to this process's stdout file, or an empty string if stdout is not a
 /// file.
 pub fn current_redirection() -> String {

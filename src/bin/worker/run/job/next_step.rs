@@ -2,9 +2,10 @@
 
 use super::broker::{Broker, admin_config, with_connection};
 use super::destination::instead_of_log;
-use super::progress::figures::{Figures, JobStatus};
+use super::progress::figures::{Figures, INCOMPLETE, JobStatus};
 use super::store::Job;
 use crate::admin;
+use std::path::PathBuf;
 use wq_amqp::Connection;
 use wq_amqp::connector::Connector;
 use wq_base::output::Report;
@@ -61,7 +62,16 @@ pub(super) fn note(job: &Job, figures: Figures, has_queue: bool, broker: &Broker
     let text = match (figures.state, &job.record.stop_reason) {
         _ if job.record.end.is_some() || report.is_json() => return,
         (JobStatus::Running | JobStatus::Done, _) => return,
+        (JobStatus::Failed, _) if figures.dead == 0 => format!(
+            "job {name} has inputs that were cancelled, dropped or lost; to run them again:"
+        ),
         (JobStatus::Failed, _) => format!("job {name} has failed inputs; to run them again:"),
+        (JobStatus::Incomplete, None) => {
+            format!("job {name} has stopped, and {INCOMPLETE}; to continue:")
+        }
+        (JobStatus::Incomplete, Some(reason)) => {
+            format!("job {name} has stopped, because {reason}, and {INCOMPLETE}; to continue:")
+        }
         (_, Some(reason)) => format!("job {name} has stopped, because {reason}; to continue:"),
         (_, None) => format!("job {name} has stopped; to continue:"),
     };
@@ -71,14 +81,36 @@ pub(super) fn note(job: &Job, figures: Figures, has_queue: bool, broker: &Broker
     let line = broker.next_line(job, needs_list);
 
     report.note(&text);
-    report.line_on_stderr(&format!("  {line}"));
+    report.summary(&with_caveats(&line, job, broker));
+}
+
+/// Returns the command `line` that continues `job`, and what the user must know to follow it.
+pub fn with_caveats(line: &str, job: &Job, broker: &Broker) -> Vec<String> {
+    let mut lines = vec![format!("  {line}")];
 
     let mut placeholders = ["<INPUTS>", "<LIST>"].into_iter();
     if let Some(placeholder) = placeholders.find(|placeholder| line.contains(placeholder)) {
-        report.note(&format!(
+        lines.push(format!(
             "replace {placeholder} with the job's whole list, which the job does not keep"
         ));
     }
+
+    // The user may have corrected the failed inputs in the list, which the short line does not read.
+    if let Some((file, whole)) = changed_list(job, broker).filter(|(_, whole)| whole != line) {
+        lines.push(format!(
+            "{} has changed; to continue with the new list instead:",
+            file.display()
+        ));
+        lines.push(format!("  {whole}"));
+    }
+    lines
+}
+
+/// If a file of the list of `job` has changed, returns that file and the command line that reads it again.
+pub fn changed_list(job: &Job, broker: &Broker) -> Option<(PathBuf, String)> {
+    let source = job.record.source.as_ref().filter(|_| job.has_digests())?;
+    let file = source.changed_file(&job.record.list_directory())?;
+    Some((file, broker.next_line(job, true)))
 }
 
 /// Prints how many inputs of `job` are waiting for a retry, because the tables count them as waiting.

@@ -5,7 +5,8 @@ use super::tally::Tally;
 use crate::admin::columns::compact;
 use crate::admin::{self};
 use crate::run::job::broker::Broker;
-use crate::run::job::destination::current_redirection;
+use crate::run::job::destination::latest_redirection;
+use crate::run::job::next_step::with_caveats;
 use crate::run::job::progress::arrivals::MissingFiles;
 use crate::run::job::progress::figures::{DOUBTFUL, Figures, INCOMPLETE, JobStatus};
 use crate::run::job::progress::restarts::Restarted;
@@ -236,7 +237,11 @@ impl Summary<'_> {
             (true, false) => "to run the failed inputs again:",
             (false, _) => "to continue:",
         };
-        vec![purpose.to_owned(), format!("  {resume}")]
+        [
+            vec![purpose.to_owned()],
+            with_caveats(resume, self.job, self.broker),
+        ]
+        .concat()
     }
 
     fn has_dead(&self) -> bool {
@@ -270,7 +275,7 @@ impl Summary<'_> {
     /// all the remaining inputs, and otherwise a line that repeats the job's command and input list.
     fn resume_line(&self) -> Option<String> {
         let short = if self.may_resume() {
-            Some(self.broker.resume_hint(&self.job.name) + &current_redirection())
+            Some(self.broker.resume_hint(&self.job.name) + &latest_redirection(self.job))
         } else {
             None
         };

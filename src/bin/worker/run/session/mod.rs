@@ -46,6 +46,7 @@ use feed::Feed;
 use sending::Sending;
 use signals::Signals;
 use sink::LedgerSink;
+use std::io::{self, IsTerminal as _};
 use std::time::{Duration, Instant};
 use wq_amqp::Connection;
 use wq_amqp::connector::{Connector, RetryFor};
@@ -202,7 +203,12 @@ impl<'a> Session<'a> {
     /// killed" as the reason why the job stopped, which a normal end of the run replaces. Errors are ignored, because
     /// these fields are used only in messages to the user.
     fn record_start(&mut self) {
-        let stdout = stdout_path().map(|path| path.as_path().into());
+        // A user who resumes on a terminal has forgotten the job's file, so the next advice must still name it.
+        let stdout = if io::stdout().is_terminal() {
+            self.job.record.stdout.clone()
+        } else {
+            stdout_path().map(|path| path.as_path().into())
+        };
         let _ = self.job.advance(Transition::Started { stdout });
 
         // The workers of this run start with the recorded number of slots.

@@ -8,7 +8,7 @@ use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::directory::{exec_in_directory, relocate};
 use crate::run::job::lookup::choice::{self, Choice};
 use crate::run::job::lookup::select_job;
-use crate::run::job::next_step::warn_if_paused;
+use crate::run::job::next_step::{changed_list, warn_if_paused};
 use crate::run::job::progress::other_jobs;
 use crate::run::job::record::environment::Needs;
 use crate::run::job::record::place::Place;
@@ -216,9 +216,7 @@ fn announce(job: &Job, work: &Work, report: &Report) {
 }
 
 fn warn_about_changed_list(job: &Job, broker: &Broker, report: &Report) {
-    let source = job.record.source.as_ref();
-    let changed = source.and_then(|source| source.changed_file(&job.record.list_directory()));
-    if let Some((file, line)) = changed.zip(broker.whole_line(job)) {
+    if let Some((file, line)) = changed_list(job, broker) {
         report.warn_always(&format!(
             "{} has changed, but job {} keeps its earlier list; to use the new list: {line}",
             file.display(),

@@ -216,6 +216,10 @@ pub fn note_next_step(
         let broker = Broker::offline(common, given, report)?;
         if advice == Advice::CausesAndNextStep {
             next_step::note_causes(&row.job, row.figures, &broker, connector, report)?;
+            with_connection(connector, report, |connection| {
+                next_step::warn_if_paused(&job, &broker, connection, report);
+                Ok(())
+            })?;
         }
         next_step::note(&row.job, row.figures, row.has_queue, &broker, report);
     }
