@@ -27,6 +27,19 @@ impl Ended {
         self
     }
 
+    /// Fails the test unless the summary counts this many successes, in this call and in earlier calls together.
+    #[track_caller]
+    pub fn has_done_in_all(self, total: u64) -> Self {
+        let has_split = |earlier| {
+            self.stderr.contains(&match earlier {
+                0 => format!(": {total} done, after"),
+                _ => format!(": {} done, {earlier} done earlier", total - earlier),
+            })
+        };
+        assert!((0..=total).any(has_split), "not {total} done\n{self}");
+        self
+    }
+
     /// The events of this name on stdout.
     pub fn events(&self, name: &str) -> Vec<Value> {
         let events = self.stdout.lines().map(|line| {

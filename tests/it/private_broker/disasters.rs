@@ -303,7 +303,7 @@ fn a_run_and_its_broker_come_through_a_full_disk() {
     let ended = run_as(&owner, &line)
         .expect(0)
         .says("/disk is full")
-        .says("2 done");
+        .has_done_in_all(2);
     assert_eq!(ended.stdout, "74\n");
 }
 

@@ -108,7 +108,7 @@ fn a_full_state_directory_stops_the_starts_and_costs_no_repeat() {
     };
 
     let ended = ended.expect(0).says("disk/work-queue/jobs/");
-    let ended = ended.says("waiting up to a minute").says("6000 done");
+    let ended = ended.says("waiting up to a minute").has_done_in_all(6000);
     assert_eq!(ended.stdout, "74 1\n6000\n", "{ended}");
 }
 

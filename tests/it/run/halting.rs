@@ -13,7 +13,9 @@ fn no_task_starts_after_the_failure_that_halts() {
         ended.says("halted, because 2 inputs failed");
         assert_eq!(user.ran(), "a b bad1 bad2");
         user.write("fixed", "");
-        user.worker("run --resume").expect(0).says("6 done");
+        user.worker("run --resume")
+            .expect(0)
+            .says("4 done, 2 done earlier");
     });
 }
 

@@ -332,7 +332,7 @@ fn without_a_url_a_job_uses_the_private_broker_and_survives_its_stop() {
     private(user.command("run --resume"))
         .expect(0)
         .says("may hold back retries")
-        .says("2 done");
+        .says("1 done, 1 done earlier");
     assert_eq!(user.ran(), "a bad bad bad");
     private(user.command("wait --job last")).expect(0);
     let mut with_url = user.command("jobs --log-format json");

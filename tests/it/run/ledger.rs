@@ -66,7 +66,7 @@ fn a_finished_input_is_skipped_whatever_the_broker_delivers() {
         let second = user
             .worker("run --resume --max-tasks 9")
             .expect(0)
-            .says("4 done");
+            .says("1 done, 3 done earlier");
         assert_eq!(first.stdout + &second.stdout, outputs("a b c"));
         assert_eq!(user.ran(), "a b c first");
         assert!(!second.stderr.contains("already"), "{second}");
@@ -104,7 +104,7 @@ fn the_output_for_a_closed_pipe_comes_with_the_resume() {
         user.write("go", "");
         let status = env::wait_for("the exit", || run.try_wait().unwrap());
         assert_eq!(status.code(), Some(74));
-        let resumed = user.worker("run --resume").expect(0).says("3 done");
+        let resumed = user.worker("run --resume").expect(0).has_done_in_all(3);
         assert!(resumed.stdout.starts_with(&outputs("slow")), "{resumed}");
         assert_eq!(resumed.stdout.len(), outputs("slow a b").len(), "{resumed}");
         assert_eq!(user.ran().matches("slow").count(), 1);

@@ -34,7 +34,7 @@ fn subcommands_find_a_job_by_its_name_or_as_the_last_one() {
     assert_eq!(jobs.events("job").len(), 1);
     user.write("fixed", "");
     let resumed = elsewhere(&format!("run --resume --job {name}"));
-    resumed.expect(0).says("2 done");
+    resumed.expect(0).says("1 done, 1 done earlier");
     user.worker("delete --yes --job last").expect(0);
     let deleted = user.worker(&format!("status --job {name}"));
     deleted.expect(73).says("there is no job");

@@ -268,7 +268,10 @@ fn output_that_went_elsewhere_is_reported() {
     user.start("--max-tasks 1", "a b").ended().expect(75);
     let other = format!("--history --max-tasks 1 -q {} -- echo", user.latest_name());
     user.worker(&other).expect(0);
-    let resumed = user.worker("run --resume").expect(0).says("2 done");
+    let resumed = user
+        .worker("run --resume")
+        .expect(0)
+        .says("1 done, 1 done earlier");
     resumed.says("another worker has printed the stdout of 1 successful input");
 }
 

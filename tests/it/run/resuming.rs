@@ -27,7 +27,10 @@ fn an_interrupted_job_continues_where_it_was() {
     again.says(&format!("job {name} still has 2 inputs"));
     assert_eq!(user.ran(), "a d slow");
 
-    let resumed = user.worker("run --resume -j 3").expect(0).says("4 done");
+    let resumed = user
+        .worker("run --resume -j 3")
+        .expect(0)
+        .has_done_in_all(4);
     resumed.says(&format!(
         "resuming job {name}: --backoff=1ms --concurrency=3 sh -c"
     ));
@@ -51,7 +54,7 @@ fn a_killed_job_keeps_its_order_and_its_held_output() {
         (user.jobs()[0]["left"] == 3).then_some(())
     });
     user.write("go", "");
-    let resumed = user.worker("run --resume").expect(0).says("6 done");
+    let resumed = user.worker("run --resume").expect(0).has_done_in_all(6);
     assert_eq!(resumed.stdout, outputs("slow1 b c slow2 d"));
     assert_eq!(user.ran(), "a b c d slow1 slow1 slow2 slow2");
 }
@@ -241,8 +244,16 @@ fn output_that_ctrl_c_has_cut_off_comes_with_the_resume() {
 fn a_kill_does_not_hide_a_task_that_is_gone_without_success() {
     std::thread::scope(|scope| {
         for (options, removal, totals) in [
-            ("--retries 0", "dead drop --yes", "2 done, 1 cancelled"),
-            ("--on-failure drop", "purge --yes", "1 done, 2 cancelled"),
+            (
+                "--retries 0",
+                "dead drop --yes",
+                "1 done, 1 done earlier, 1 cancelled",
+            ),
+            (
+                "--on-failure drop",
+                "purge --yes",
+                "0 done, 1 done earlier, 2 cancelled",
+            ),
         ] {
             scope.spawn(move || {
                 let user = User::new();

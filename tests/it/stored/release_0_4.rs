@@ -72,7 +72,10 @@ fn a_killed_job_prints_its_held_output_and_repeats_no_success() {
     assert_eq!(user.jobs()[0]["done"], 3);
     let long = user.again("", "a b c d").expect(78);
     long.says(&format!("worker run --resume {}\n", admin.queue));
-    let resumed = user.worker("run --resume").expect(0).says("4 done");
+    let resumed = user
+        .worker("run --resume")
+        .expect(0)
+        .says("1 done, 3 done earlier");
     assert_eq!(resumed.stdout, outputs("b c d"));
     assert_eq!(user.ran(), "b");
 }

@@ -44,7 +44,10 @@ fn a_killed_job_runs_its_line_and_prints_its_held_output() {
         "worker run --resume -k '{LINE}' ::: 'a b' c ::: 1 2"
     ));
     long.expect(78).says(&short);
-    let resumed = user.worker("run --resume").expect(0).says("4 done");
+    let resumed = user
+        .worker("run --resume")
+        .expect(0)
+        .says("1 done, 3 done earlier");
     assert_eq!(resumed.stdout, "A B-2\nC-1\nC-2\n");
     assert_eq!(user.ran(), "a b2");
 }

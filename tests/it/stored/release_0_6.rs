@@ -78,7 +78,10 @@ fn the_short_form_finishes_the_job() {
     let (user, _admin) = killed_job();
     let job = &user.jobs()[0];
     assert_eq!([&job["done"], &job["left"], &job["dead"]], [3, 1, 1]);
-    let resumed = user.worker("run --resume").expect(0).says("5 done");
+    let resumed = user
+        .worker("run --resume")
+        .expect(0)
+        .says("2 done, 3 done earlier");
     assert_eq!(resumed.stdout, "3bad\n4slow\n5c\n");
     assert_eq!(user.ran(), "bad slow");
 }

@@ -212,7 +212,7 @@ fn convert(options: &str, inputs: &str) -> String {
 fn the_outputs_are_completed_and_the_killed_attempt_is_removed() {
     let inputs = "a.txt slow.txt c.txt";
     for (line, summary) in [
-        ("worker run --resume".to_owned(), "3 done"),
+        ("worker run --resume".to_owned(), "2 done, 1 done earlier"),
         (convert("--resume", inputs), "2 done, 1 done earlier"),
         (convert("", inputs), "2 done, 1 up to date"),
     ] {

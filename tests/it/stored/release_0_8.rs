@@ -213,7 +213,7 @@ fn killed_transfer() -> (User, Admin) {
 fn a_killed_job_with_transfer_is_completed() {
     let whole_line = format!("worker run -S : --transfer --output {{}}.o '{COPY}' ::: p q r");
     for (line, summary) in [
-        ("worker run --resume", "3 done"),
+        ("worker run --resume", "2 done, 1 done earlier"),
         (&whole_line, "2 done, 1 up to date"),
     ] {
         let (user, _admin) = killed_transfer();
