@@ -62,22 +62,27 @@ impl Window {
         self.forget_old(now);
         let limit = self.limit();
 
-        // One packet travels while another is confirmed. The last packet may exceed the limit, but only by a little.
-        let size = (limit / 8).clamp(SMALL_DATA, MAX_DATA).min(limit / 2);
-        (self.in_transit < limit).then_some(size)
+        // Large packets are confirmed in bursts, which would unsettle a limit that still depends on the confirmations.
+        let is_fast = self.bytes_in(PERIOD).is_some_and(|bytes| bytes >= MAX_SIZE);
+        let size = if is_fast { MAX_DATA } else { SMALL_DATA };
+
+        // One packet travels while another is confirmed.
+        (self.in_transit < limit).then_some(size.min(limit / 2))
     }
 
     fn limit(&self) -> usize {
         // After a pause, the link is taken to be as fast as before.
-        let usual = match self.busy_bytes {
-            0 => FIRST_SIZE,
-            bytes => {
-                let per_period =
-                    bytes as u128 * self.period().as_nanos() / self.busy_time.as_nanos().max(1);
-                usize::try_from(per_period).unwrap_or(MAX_SIZE)
-            }
-        };
+        let usual = self.bytes_in(self.period()).unwrap_or(FIRST_SIZE);
         self.confirmed.max(usual).clamp(MIN_SIZE, MAX_SIZE)
+    }
+
+    /// Returns how many bytes the link carries in `time`, once it has been busy.
+    fn bytes_in(&self, time: Duration) -> Option<usize> {
+        if self.busy_bytes == 0 {
+            return None;
+        }
+        let bytes = self.busy_bytes as u128 * time.as_nanos() / self.busy_time.as_nanos().max(1);
+        Some(usize::try_from(bytes).unwrap_or(MAX_SIZE))
     }
 
     /// Whether so much is in transit that the link's speed decides when it is confirmed.

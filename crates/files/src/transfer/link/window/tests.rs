@@ -138,6 +138,7 @@ fn outputs_fill_their_direction_while_inputs_fill_the_other() {
         ([125e3, 2e6], 30, 0.8),
         ([1e6, 6e6], 30, 0.8),
         ([12e6, 12e6], 30, 0.8),
+        ([3e7, 3e7], 30, 0.8),
         ([2e6, 125e3], 30, 0.6),
         ([1e6, 1e6], 300, 0.6),
     ] {
