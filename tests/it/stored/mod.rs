@@ -1,4 +1,4 @@
-//! Data that the releases up to 0.8.0 stored in queues and files must stay readable.
+//! Data that the releases up to 0.9.0 stored in queues and files must stay readable.
 //!
 //! The fixtures were read from those releases' queues; only the delays are shorter.
 
@@ -25,6 +25,9 @@ mod release_0_7;
 
 /// Stamps, a blocked attempt, file digests and a killed job with `--transfer`, as 0.8.0 stored them.
 mod release_0_8;
+
+/// A checkpoint, outputs that were set aside, and an interrupted job with `--transferfile`, as 0.9.0 stored them.
+mod release_0_9;
 
 use crate::env::{self, Admin, Ended, Scratch, send_and_wait, sh, spawn, words, worker_with};
 use amiquip::{AmqpProperties, AmqpValue, FieldTable};

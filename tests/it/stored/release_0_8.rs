@@ -12,7 +12,7 @@ use serde_json::json;
 use std::fs;
 
 /// The time of all input files.
-const INPUT_TIME: &str = "1798000000.5";
+pub(super) const INPUT_TIME: &str = "1798000000.5";
 
 const WITH_EXTRAS: &str =
     "worker run --extra-files keep --output {.}.txt 'cat {} | tee {out.}.srt > {out}' ::: a.in";
@@ -47,7 +47,7 @@ const COPY_INVENTORY: [u128; 2] = [
     0x0000_0000_0000_0000_0515_8761_721e_827b,
 ];
 
-const COPY_DIGESTS: [u128; 3] = [
+pub(super) const COPY_DIGESTS: [u128; 3] = [
     0x148d_e9c5_a7a4_4d19_e56c_d9ae_1a55_4bf6,
     0x8e35_c2cd_3bf6_641b_db0e_2050_b769_32cb,
     0x4543_49e4_22f0_5297_191e_ad13_e21d_3db5,
@@ -61,7 +61,7 @@ const COPY_FINGERPRINTS: [u128; 4] = [
 ];
 
 /// Which input owns `p.o`, `q.o` and `r.o`. Each entry takes two numbers.
-const COPY_OWNERS: [u128; 6] = [
+pub(super) const COPY_OWNERS: [u128; 6] = [
     0x4e0e_7553_dd40_54d2_f05d_7cd9_98b9_745f,
     0x148d_e9c5_a7a4_4d19_0100_0000_0000_0000,
     0x33b6_d6c0_a133_0020_e2aa_5144_d75b_3f0d,
@@ -70,12 +70,12 @@ const COPY_OWNERS: [u128; 6] = [
     0x4543_49e4_22f0_5297_0300_0000_0000_0000,
 ];
 
-fn write_dated(user: &User, name: &str, content: &str, time: &str) {
+pub(super) fn write_dated(user: &User, name: &str, content: &str, time: &str) {
     user.write(name, content);
     user.bash(&format!("touch -d @{time} {name}")).expect(0);
 }
 
-fn stamp(user: &User, name: &str, stamp: &str) {
+pub(super) fn stamp(user: &User, name: &str, stamp: &str) {
     let flags = XattrFlags::empty();
     setxattr(user.path(name), "user.work-queue", stamp.as_bytes(), flags).unwrap();
 }
