@@ -49,12 +49,12 @@ const COLORS: Choices<Color> = Choices(&[
 /// The options of both commands.
 #[derive(Args, Clone, Debug)]
 pub struct Common {
-    /// URL of the broker; for a cluster, URLs of its nodes, separated by commas [default:
-    /// `amqp://guest:guest@localhost:5672`]
+    /// URL of the broker [default: guest at localhost]
     ///
     /// The broker is the RabbitMQ server. URL has the form amqp://USER:PASSWORD@HOST:PORT/VHOST, with amqps:// for
-    /// TLS. The nodes of a cluster are tried in turn. RabbitMQ's query parameters, such as ?heartbeat=30, are
-    /// accepted; an option such as --heartbeat overrides its parameter.
+    /// TLS. The default is `amqp://guest:guest@localhost:5672`. For a cluster, give the URLs of its nodes, separated
+    /// by commas; they are tried in turn. RabbitMQ's query parameters, such as ?heartbeat=30, are accepted;
+    /// an option such as --heartbeat overrides its parameter.
     #[arg(
         short,
         long,

@@ -15,7 +15,7 @@ pub trait CommandLine: Parser {
     /// on one screen.
     const COMMON_OPTIONS: &str;
 
-    /// A few example command lines, indented, which the help shows near its top.
+    /// A few example command lines, indented, with which the short help ends, so that they stay on a small screen.
     const FIRST_EXAMPLES: &str;
 
     /// The long options that subcommands accept in addition to those of [`Common`].
@@ -98,14 +98,13 @@ pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Comman
     with_shared_options_in_subcommands::<P>(command, adjust_heading)
 }
 
-/// Adds the first examples above the options, and the long help text below them.
+/// Adds what follows the options: the first examples for `-h`, and the long help text for `--help`.
 fn with_help_texts<P: CommandLine>(command: Command) -> Command {
     let style = *command.get_styles().get_header();
-    let about = command.get_about().cloned().unwrap_or_default();
     let examples = P::FIRST_EXAMPLES;
 
     command
-        .about(format!("{about}\n\n{style}Examples:{style:#}\n{examples}"))
+        .after_help(format!("{style}Examples:{style:#}\n{examples}"))
         .after_long_help(with_styled_headings(P::HELP, style))
 }
 

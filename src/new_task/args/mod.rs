@@ -56,8 +56,8 @@ pub struct NewTaskArgs {
 
     /// Send up to N lines as one task, which succeeds or fails as a whole
     ///
-    /// Groups are for commands that read stdin. A group of several lines cannot replace a placeholder, and cannot
-    /// be passed to the command of `worker --lines`.
+    /// Groups are for commands that read stdin. A placeholder is replaced with all lines of the group, as one
+    /// argument. A group of several lines cannot be passed to the command of `worker --lines`.
     ///
     /// Each line of a group ends with a newline, or with NUL under --null. A group is sent with fewer than N lines
     /// if it reaches 8 MiB, or if no line has arrived from a pipe for a second. Counts, results and the job log
@@ -315,6 +315,7 @@ impl CommandLine for NewTaskArgs {
     const COMMON_OPTIONS: &str = "words file csv each group unsent wait keep_order results \
         collect skip_sent priority max_priority delay url password_file queue history quiet";
     const FIRST_EXAMPLES: &str = concat!(
+        "  new_task Hello...          # one task; a bare `worker` sleeps 1s per dot\n",
         "  new_task --each *.mov      # a task per file, for `worker -- COMMAND {}`\n",
         "  new_task --csv photos.csv  # a task per row, for `worker --fields`",
     );

@@ -59,7 +59,7 @@ fn examples_are_valid_command_lines() {
             .lines()
             .filter_map(|line| line.strip_prefix("    "));
         let short = output(name, &["-h"]);
-        let first = short.lines().skip(3).take_while(|line| !line.is_empty());
+        let first = short.split_once("\nExamples:\n").unwrap().1.lines();
         let lines: Vec<&str> = lines.chain(first).collect();
         assert!(lines.len() >= 5, "{examples}");
         for line in lines {
@@ -81,9 +81,9 @@ fn help_fits_a_screen() {
         let short = output(name, &["-h"]);
         assert!(short.lines().count() <= 52, "{short}");
         assert!(short.contains("--queue <NAME>"), "{short}");
-        assert_eq!(short.lines().nth(2), Some("Examples:"), "{short}");
-        let mut examples = short.lines().skip(3).take_while(|line| !line.is_empty());
-        assert!(examples.all(|line| line.len() <= 80), "{short}");
+        let (_, ending) = short.split_once("\nExamples:\n").expect(&short);
+        let is_example = |line: &str| line.starts_with(&format!("  {name} ")) && line.len() <= 80;
+        assert!(ending.lines().all(is_example), "{short}");
         for word in ["{}", "--fields", "--quiet"] {
             assert!(short.contains(word), "{word}: {short}");
         }
@@ -100,6 +100,7 @@ fn help_fits_a_screen() {
 fn short_help_has_what_a_first_job_needs() {
     for (name, words) in [
         ("worker", "--retries --rate --colsep --log-dir {.} {/} {//}"),
+        ("worker", "simulate dot acknowledge --prefetch qos"),
         ("worker", "--fail --history --pass-url --process-slot-var"),
         (
             "new_task",

@@ -38,7 +38,7 @@ fn the_first_retry_is_explained_unless_retries_were_asked_for() {
         let ended = user.start(options, "bad1 bad2").ended().expect(1);
         ended
             .stderr
-            .matches("up to 3 times; if its command must not run twice, add --retries 0")
+            .matches("up to 3 times; to turn retries off, add --retries 0")
             .count()
     };
     assert_eq!(["", "--retries 3"].map(notes), [1, 0]);

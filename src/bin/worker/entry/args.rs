@@ -17,7 +17,7 @@ const USAGE: &str = "worker [OPTIONS] [-- COMMAND [ARG]...]
 const TRANSFER_NEEDS_LIST: &str = "--transfer works only with `worker run`, because anyone who can send a task to a \
     queue could otherwise name your files";
 
-/// Run a command for each task in a durable queue
+/// Run a command for each task in a durable queue; with no command, simulate work
 ///
 /// Any number of workers can share a queue on the broker, which is the RabbitMQ server. A worker has one or more
 /// slots (-j), and each slot runs one task at a time. Tasks go to workers with a free slot; only short tasks are
@@ -89,13 +89,15 @@ pub(super) enum WorkerCommand {
 }
 
 impl CommandLine for EntryArgs {
-    const COMMON_OPTIONS: &str = "concurrency fields colsep lines json_lines exit_when_empty until_done \
+    const COMMON_OPTIONS: &str = "concurrency fields colsep prefetch json_lines exit_when_empty until_done \
         timeout retries fail rate log_dir pass_url process_slot_var sshlogin url queue history quiet";
     const FIRST_EXAMPLES: &str = concat!(
-        "  worker run gzip -kf ::: *.log          # a whole job; see `worker run -h`\n",
+        "  worker                                 # sleep 1s per dot, then acknowledge\n",
+        "  worker --prefetch 0                    # round robin instead of fair dispatch\n",
         "  worker -j 4 -- gzip -kf {}             # without {}, the task goes to stdin\n",
         "  worker -- ffmpeg -y -i {} {.}.mp4      # {.} no extension, {/} name, {//} dir\n",
-        "  worker --fields -- cp {file} {folder}  # for the tasks of `new_task --csv`",
+        "  worker --fields -- cp {file} {folder}  # for the tasks of `new_task --csv`\n",
+        "  worker run gzip -kf ::: *.log          # a whole job; see `worker run -h`",
     );
     const GLOBAL_OPTIONS: &[&str] = &[
         "job",

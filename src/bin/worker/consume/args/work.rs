@@ -48,8 +48,9 @@ pub struct WorkArgs {
     #[arg(long, value_name = "RATE", value_parser = start_interval)]
     rate: Option<Duration>,
 
-    /// Reserve up to N tasks, including the running tasks; N may be `auto`, and 0 is unlimited [default: `auto`
-    /// with COMMAND, otherwise the value of --concurrency]
+    /// Hold up to N unacknowledged tasks (basic.qos); 0 is unlimited
+    ///
+    /// N includes the running tasks. The default is `auto` with COMMAND, and otherwise the value of --concurrency.
     ///
     /// A prefetched task is reserved for this worker but has not started. `auto` prefetches only while tasks are
     /// short: enough tasks for about 40 ms of work (160 ms if results are sent back), plus one round trip to the

@@ -15,7 +15,7 @@ const EXAMPLES: &str = "  worker run gzip -kf ::: *.log
   find . -name '*.wav' | worker run -j 4 'flac -c {} > {.}.flac'
   worker run --output small/{/} convert {} -resize 800 {out} ::: *.jpg
   worker run -S node1,node2 --transfer --output {}.gz gzip ::: *.log
-  worker run --resume -q csv ./import {} ::: *.csv >> log   # start or continue";
+  worker run --resume -q sales ./import {} ::: *.csv >> log  # start or continue";
 
 const PLACEHOLDERS: &str =
     "  {} the input    {.} without extension    {/} file name    {//} directory

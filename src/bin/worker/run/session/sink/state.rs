@@ -231,7 +231,7 @@ impl State {
         if let Some(max_retries) = self.unannounced_retries.take() {
             self.report.note(&format!(
                 "a failed input goes to the end of the list and starts again, up to {max_retries} times; \
-                 if its command must not run twice, add --retries 0"
+                 to turn retries off, add --retries 0"
             ));
         }
     }
