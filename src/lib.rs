@@ -4,7 +4,7 @@
 //! dead-letter queue with the reason.
 //!
 //! This library has the options that both programs share, and turns them into a connection. The work is done in
-//! `crates/`, which `docs/architecture.md` describes. Each of these modules imports only those below it.
+//! `crates/`, which `docs/internals/architecture.md` describes. Each of these modules imports only those below it.
 //!
 //! - [`new_task`]: the options for sending tasks.
 //! - [`cli`]: the options for the broker, the queue and the output, their help, and the process's entry point.

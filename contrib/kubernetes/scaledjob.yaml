@@ -3,7 +3,7 @@
 #
 # The secret is that of deployment.yaml; KEDA reads the length of the queue with the same URL. It takes
 # a single one: where workers have a list of nodes, give KEDA a key of its own in the secret. Tasks of
-# more than half an hour need a setting on brokers before 4.3: docs/brokers.md.
+# more than half an hour need a setting on brokers before 4.3: docs/reference/brokers.md.
 #
 # KEDA does not see `worker pause`, and would start maxReplicaCount idle pods. Pause KEDA instead:
 #

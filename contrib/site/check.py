@@ -17,18 +17,26 @@ from selenium.webdriver.common.by import By
 from selenium.webdriver.support.wait import WebDriverWait
 
 # Each query, and the page that its first result must open.
-SEARCHES = {"retry": "/docs/retries/", "ssh": "/docs/ssh/", "--until-done": "/docs/waiting/"}
+SEARCHES = {
+    "retry": "/docs/reference/retries/",
+    "ssh": "/docs/reference/hosts/",
+    "--until-done": "/docs/reference/watching/",
+}
 # Each query, and an anchor of the command reference that must be among its results.
 ANCHORS = {"--skip-sent": "new_task--skip-sent", "--cacert": "--cacert", "dead replay": "worker-dead-replay"}
 # Each address of an earlier release, and the address that it must lead to.
 OLD_ADDRESSES = {
-    "/docs/administration/": "/docs/watching-and-controlling/",
-    "/docs/commands/#placeholders": "/docs/writing-commands/#placeholders",
-    "/docs/operations/#signals": "/docs/stopping-and-throttling/#signals",
-    "/docs/operations/#long-tasks": "/docs/brokers/#long-tasks",
+    "/docs/administration/": "/docs/reference/watching/",
+    "/docs/commands/#placeholders": "/docs/reference/commands/#placeholders",
+    "/docs/operations/#signals": "/docs/reference/commands/#signals",
+    "/docs/operations/#long-tasks": "/docs/reference/brokers/#long-tasks",
+    "/docs/guide/morning-after/": "/docs/guide/failures/#what-failed",
+    "/docs/history/#the-summary": "/docs/reference/watching/#history",
+    "/docs/waiting/#what-wait-can-see": "/docs/reference/limits/#what-wait-cannot-see",
+    "/docs/upgrading-from-0.1/#from-f87a397": "/docs/upgrading/#from-f87a397",
 }
 REFERENCE = "/docs/cli/"
-PICTURED = ["/", REFERENCE, "/docs/guide/several-machines/", "/docs/guide/morning-after/", "/docs/permissions/"]
+PICTURED = ["/", REFERENCE, "/docs/guide/several-machines/", "/docs/reference/limits/", "/docs/permissions/"]
 WIDE, LAPTOP, NARROW = 1400, 1300, 380
 TIMEOUT = 60
 

@@ -11,29 +11,22 @@ from typing import Any
 
 REFERENCE = "docs/cli.md"
 # The search does not know that "retries" is a form of "retry", and would rank the option --retry-for first.
-KEYWORDS = {"docs/retries.md": ["retry"]}
+KEYWORDS = {"docs/reference/retries.md": ["retry"]}
 # These sections of a help text are tables or examples, and keep their layout.
 PREFORMATTED = ("exit status", "placeholders", "environment", "signals", "examples")
 # An option or argument with its indented description.
 ENTRY = re.compile(r"^ {2,6}([-<\[].*)\n((?:\n* {10}.*\n)+)", re.MULTILINE)
 SUBCOMMAND = re.compile(r"^  ([a-z][a-z-]*) {2,}(.*)$", re.MULTILINE)
 
-# The old and the new name of each renamed page in docs/.
-MOVED = {
-    "administration": "watching-and-controlling",
-    "commands": "writing-commands",
-    "operations": "stopping-and-throttling",
-}
-# The sections of a renamed page that went to another page than the rest.
-MOVED_SECTIONS = {"operations": {"#reconnecting": "brokers", "#long-tasks": "brokers", "#the-queue": "brokers"}}
-# The script keeps the address's anchor, which a refresh would drop.
+MOVED = Path(__file__).with_name("moved.txt")
+# The script chooses the target by the address's anchor, which a refresh cannot see.
 REDIRECT = """<!doctype html>
 <meta charset="utf-8">
 <title>This page has moved</title>
-<link rel="canonical" href="../{page}/">
-<script>location.replace("../" + ({sections}[location.hash] || "{page}") + "/" + location.hash)</script>
-<noscript><meta http-equiv="refresh" content="0; url=../{page}/"></noscript>
-<a href="../{page}/">This page has moved.</a>
+<link rel="canonical" href="{docs}{page}">
+<script>location.replace("{docs}" + ({sections}[location.hash] || "{page}"))</script>
+<noscript><meta http-equiv="refresh" content="0; url={docs}{page}"></noscript>
+<a href="{docs}{page}">This page has moved.</a>
 """
 
 
@@ -54,14 +47,35 @@ def on_page_content(html: str, **_context: object) -> str:
 def on_post_build(config: Any) -> None:
     """Writes a redirect at the old address of each renamed page."""
     docs = Path(config.site_dir, "docs")
-    for old, new in MOVED.items():
-        sections = MOVED_SECTIONS.get(old, {})
-        for page in (new, *sections.values()):
-            if not (docs / page / "index.html").exists():
-                raise FileNotFoundError(f"docs/{old} would redirect to docs/{page}, which does not exist")
+    moved = dict(line.split(": ") for line in MOVED.read_text().splitlines() if not line.startswith("#"))
 
+    for old, new in moved.items():
+        if "#" in old:
+            continue
+
+        page = new.partition("#")[0]
+        sections = {f"#{anchor}": f"{page}/#{anchor}" for anchor in anchors(docs, page)}
+        for section, target in moved.items():
+            if section.startswith(f"{old}#"):
+                sections[section.removeprefix(old)] = address(docs, target)
+
+        way_up = "../" * len(Path(old).parts)
+        redirect = REDIRECT.format(docs=way_up, page=address(docs, new), sections=json.dumps(sections))
         (docs / old).mkdir()
-        (docs / old / "index.html").write_text(REDIRECT.format(page=new, sections=json.dumps(sections)))
+        (docs / old / "index.html").write_text(redirect)
+
+
+def anchors(docs: Path, page: str) -> list[str]:
+    """The anchors of a built page's headings."""
+    return re.findall(r'<h\d id="(.*?)"', (docs / page / "index.html").read_text())
+
+
+def address(docs: Path, target: str) -> str:
+    """Turns `page#anchor` into an address below docs/. Fails if the page or its section does not exist."""
+    page, mark, anchor = target.partition("#")
+    if anchor not in ("", *anchors(docs, page)):
+        raise LookupError(f"{MOVED.name} names {target}, which does not exist")
+    return f"{page}/{mark}{anchor}"
 
 
 def help_section(match: re.Match[str]) -> str:

@@ -39,52 +39,36 @@ markdown_extensions:
 nav:
   - Overview: README.md
   - Guide:
+      - docs/guide/installation.md
+      - docs/guide/tutorial.md
       - docs/guide/first-job.md
-      - docs/guide/several-machines.md
       - docs/guide/failures.md
-      - docs/guide/morning-after.md
+      - docs/guide/several-machines.md
       - docs/guide/queues.md
       - docs/guide/from-parallel.md
-  - Examples:
-      - docs/recipes.md
-      - docs/tutorial.md
   - Reference:
-      - docs/concepts.md
-      - docs/installation.md
-      - docs/troubleshooting.md
-      - docs/limits.md
-      - Running:
-          - docs/run.md
-          - docs/resuming.md
-          - docs/writing-commands.md
-          - docs/output-files.md
-          - docs/persistent-commands.md
-          - docs/ssh.md
-          - docs/transfer.md
-          - docs/retries.md
-          - docs/stopping-and-throttling.md
-      - Sending:
-          - docs/sending.md
-          - docs/results.md
-      - Managing:
-          - docs/watching-and-controlling.md
-          - docs/waiting.md
-          - docs/history.md
-      - Deploying:
-          - docs/brokers.md
-          - docs/tls.md
-          - docs/permissions.md
-          - docs/services.md
-          - docs/monitoring.md
-          - SECURITY.md
+      - docs/reference/jobs.md
+      - docs/reference/commands.md
+      - docs/reference/output-files.md
+      - docs/reference/hosts.md
+      - docs/reference/retries.md
+      - docs/reference/watching.md
+      - docs/reference/sending.md
+      - docs/reference/brokers.md
+      - docs/reference/deploying.md
+      - docs/reference/recipes.md
+      - docs/reference/troubleshooting.md
+      - docs/reference/limits.md
+  - Appendices:
       - docs/cli.md
       - docs/events.md
       - docs/formats.md
-      - docs/upgrading.md
-      - docs/upgrading-from-0.1.md
-      - CHANGELOG.md
-  - Internals:
-      - docs/architecture.md
-      - CONTRIBUTING.md
-      - docs/development.md
+      - docs/permissions.md
       - docs/benchmarks.md
+      - docs/upgrading.md
+      - CHANGELOG.md
+      - SECURITY.md
+  - Internals:
+      - docs/internals/architecture.md
+      - CONTRIBUTING.md
+      - docs/internals/development.md

@@ -1,6 +1,6 @@
 //! Integration tests of both commands against real RabbitMQ brokers, which the tests start themselves.
 //!
-//! `scripts/test --all` also runs the tests that are marked `#[ignore]`. docs/development.md explains the reasons.
+//! `scripts/test --all` also runs the tests that are marked `#[ignore]`. docs/internals/development.md explains the reasons.
 
 #![allow(unreachable_pub, reason = "a test program exports nothing")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]

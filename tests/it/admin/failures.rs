@@ -86,7 +86,8 @@ fn an_idle_queue_has_no_retries_to_point_to() {
 #[test]
 #[ignore = "slow"]
 fn the_manual_moves_a_hanging_task_to_another_worker() {
-    let page = std::fs::read_to_string(env::root().join("docs/troubleshooting.md")).unwrap();
+    let page =
+        std::fs::read_to_string(env::root().join("docs/reference/troubleshooting.md")).unwrap();
     let (_, section) = page.split_once("## A task hangs").unwrap();
     let (_, block) = section.split_once("```sh\n").unwrap();
     let (steps, _) = block.split_once("```").unwrap();

@@ -8,12 +8,11 @@ use std::time::Duration;
 
 const FIRST_JOB: &str = include_str!("../../../docs/guide/first-job.md");
 const FAILURES: &str = include_str!("../../../docs/guide/failures.md");
-const MORNING_AFTER: &str = include_str!("../../../docs/guide/morning-after.md");
 const QUEUES: &str = include_str!("../../../docs/guide/queues.md");
 const FROM_PARALLEL: &str = include_str!("../../../docs/guide/from-parallel.md");
 
 /// The one command that the guide shows failing.
-const FAILING: &str = "worker run --resume --retries 1 gzip -kf ::: data/*.csv";
+const FAILING: &str = "worker run --resume -q census --retries 1 wc -l ::: data/*.csv >> counts";
 
 /// Runs a batch script or the command of `--wrap` at once.
 pub const SBATCH: &str = r#"sbatch() { if [ $# = 1 ]; then sh "$1"; else sh -c "${!#}"; fi; }
@@ -47,9 +46,12 @@ fn constant_part(line: &str) -> String {
     if words.first() == Some(&"hosts:") {
         words.truncate(1);
     }
-    let is_time = |it: &str| it.starts_with(char::is_numeric) && it.ends_with(['s', 'h']);
+    let is_time = |it: &str| {
+        it.starts_with(char::is_numeric) && it.trim_end_matches(';').ends_with(['s', 'h'])
+    };
     let is_batch = |it: &str| it.len() == 12 && it.chars().all(|c| c.is_ascii_hexdigit());
-    words.retain(|word| !word.starts_with("gzip-") && !is_time(word) && !is_batch(word));
+    let is_job = |it: &str| it.starts_with("gzip-") || it.starts_with("wc-");
+    words.retain(|word| !is_job(word) && !is_time(word) && !is_batch(word));
     words.join(" ")
 }
 
@@ -82,14 +84,36 @@ fn one_job_goes_from_its_start_to_its_deletion() {
     let owner = Owner::new();
     follow(&owner, FIRST_JOB);
     follow(&owner, FAILURES);
-    follow(&owner, MORNING_AFTER);
-    paste(&owner, "gzip -t data/part-{1,2,3,4,5}.csv.gz");
+
+    paste(
+        &owner,
+        "for n in 1 2 3; do zcat packed/part-$n.csv.gz | cmp - data/part-$n.csv; done",
+    );
+    let counts = paste(&owner, "cut -d ' ' -f 1 counts | sort");
+    assert_eq!(counts.stdout, "1100\n2000\n3000\n4000\n5000\n");
     let record = fs::read_to_string(owner.path("job.csv")).unwrap();
     assert_eq!(record.lines().count(), 1 + 5 + 2, "{record}");
-    // Only the job of the input that was run again is left.
-    let rest = paste(&owner, "worker delete --job last --yes; worker jobs");
-    assert!(rest.stdout.contains("no jobs"), "{rest}");
+
+    // The guide has deleted the job, so its line starts over.
+    let again = paste(&owner, FAILING);
+    assert!(again.stdout.contains("census: 5 done, after"), "{again}");
+
     follow(&owner, QUEUES);
+}
+
+#[test]
+fn the_readme_shows_the_real_output_of_the_queue() {
+    let (_, block) = include_str!("../../../README.md")
+        .split_once("## The queue")
+        .unwrap();
+    let (block, _) = block.split_once("```text").unwrap();
+    let (typed, shown) = transcript(block);
+
+    let mut shell = Shell::new();
+    let output = shell.run(&format!("({}) 2>&1", typed.join(" && ")));
+
+    let printed = output.stdout.replace(&shell.admin().queue, "task_queue");
+    assert_eq!(printed.lines().collect::<Vec<_>>(), shown);
 }
 
 #[test]
@@ -98,14 +122,12 @@ fn the_line_for_cron_takes_each_file_once() {
     let mut shell = Shell::new();
     let outputs = ["a", "b"].map(|name| {
         let arrival = format!("mkdir -p data; touch -d -5min data/{name}.csv");
-        shell.run(&format!(
-            "{arrival}; {cron} 2>&1; ls data/*.gz; rm data/*.gz"
-        ))
+        shell.run(&format!("{arrival}; {cron} 2>&1; cat arrivals.txt"))
     });
     shell.delete_jobs();
     assert_eq!(
         outputs.map(|it| it.stdout),
-        ["data/a.csv.gz\n", "data/b.csv.gz\n"]
+        ["0 data/a.csv\n", "0 data/a.csv\n0 data/b.csv\n"]
     );
 }
 

@@ -6,13 +6,16 @@ mod guide;
 /// Interoperability with the tutorial's Python and PHP programs, in both directions.
 mod interop;
 
-/// The tutorial's lessons, numbered as in docs/tutorial.md.
+/// The tutorial's lessons, numbered as in docs/guide/tutorial.md.
 mod lessons;
+
+/// The examples in docs/reference/limits.md.
+mod limits;
 
 /// The maps of the modules, and the order of their imports.
 mod module_map;
 
-/// Every recipe in docs/recipes.md, run as it is printed.
+/// Every recipe in docs/reference/recipes.md, run as it is printed.
 mod recipes;
 
 /// docs/guide/several-machines.md, with the broker and each worker in a network namespace of its own.
@@ -36,7 +39,8 @@ fn pages_in(directory: &Path) -> Vec<PathBuf> {
 
 /// All pages below `docs/`.
 fn manual() -> Vec<PathBuf> {
-    let directories = ["docs", "docs/guide"].map(|name| env::root().join(name));
+    let names = ["docs", "docs/guide", "docs/reference", "docs/internals"];
+    let directories = names.map(|name| env::root().join(name));
     directories.iter().flat_map(|path| pages_in(path)).collect()
 }
 
@@ -92,7 +96,7 @@ fn links_lead_to_files_and_headings() {
 fn the_readme_is_short() {
     let readme = fs::read_to_string(env::root().join("README.md")).unwrap();
     let lines = readme.lines().count();
-    assert!(lines <= 130, "README.md has {lines} lines");
+    assert!(lines <= 106, "README.md has {lines} lines");
 }
 
 #[test]
@@ -111,5 +115,26 @@ fn the_readme_links_to_every_page() {
     for page in manual() {
         let link = format!("({})", page.strip_prefix(env::root()).unwrap().display());
         assert!(readme.contains(&link), "README.md lacks {link}");
+    }
+}
+
+#[test]
+fn only_the_upgrade_steps_name_old_releases() {
+    let changelog = fs::read_to_string(env::root().join("CHANGELOG.md")).unwrap();
+    let headings = changelog
+        .lines()
+        .filter_map(|line| line.strip_prefix("## "));
+    let versions = headings.filter_map(|heading| heading.split(' ').next());
+    let old: Vec<&str> = versions
+        .skip_while(|version| *version != env!("CARGO_PKG_VERSION"))
+        .skip(1)
+        .collect();
+
+    let pages = manual().into_iter().chain([env::root().join("README.md")]);
+    for page in pages.filter(|page| !page.ends_with("upgrading.md")) {
+        let text = fs::read_to_string(&page).unwrap();
+        let mut numbers = text.split(|c: char| !c.is_ascii_digit() && c != '.');
+        let found = numbers.find(|number| old.contains(&number.trim_matches('.')));
+        assert_eq!(found, None, "{}", page.display());
     }
 }

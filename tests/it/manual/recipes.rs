@@ -1,8 +1,8 @@
-//! Every recipe in docs/recipes.md, run as it is printed and with every task repeated.
+//! Every recipe in docs/reference/recipes.md, run as it is printed and with every task repeated.
 
 use crate::env::{self, Shell, ShellOutput};
 
-const PAGE: &str = include_str!("../../../docs/recipes.md");
+const PAGE: &str = include_str!("../../../docs/reference/recipes.md");
 
 /// Puts a `worker` on `PATH` whose command runs twice for each task. Only the second run's stdout is
 /// kept, and a persistent command gets each request twice.

@@ -42,6 +42,9 @@ const SEPARATION: &str = "rm -f /srv/bin/gzip.node?\n";
 /// Precedes the job in the background, whose outputs would be up to date after the first job.
 const SECOND_TRANSFER: &str = "mkdir first; mv data/*.gz first\n";
 
+/// Precedes the batch job, whose outputs would be up to date after the job on the shared disk.
+const FIRST_SUBMISSION: &str = "rm /srv/shared/data/part\\ {1..12}.csv.gz\n";
+
 /// Follows the batch job, which is submitted again when there is a further file.
 const RESUBMISSION: &str = "seq 13 > '/srv/shared/data/part 13.csv'; sbatch compress.sh 2>&1\n";
 
@@ -75,6 +78,9 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
         }
         if block.contains("nohup") {
             script += SECOND_TRANSFER;
+        }
+        if block.contains("sbatch") {
+            script += FIRST_SUBMISSION;
         }
         script += block;
         if block.contains("sbatch") {
@@ -122,7 +128,7 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
         "\nnode1 ",
         "\nnode2 ",
         "Deleted queue compress ",
-        ": 1 done, 12 done earlier",
+        ": 1 done, 12 up to date",
         "12 data/part 12.csv",
     ] {
         assert!(ended.stdout.contains(text), "{text}: {ended}");

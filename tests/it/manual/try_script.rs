@@ -58,7 +58,10 @@ fn a_line_runs_on_a_private_broker_that_keeps_its_tasks() {
     let line = r#""$CHECKOUT/scripts/try" new_task -q kept 'a b' && new_task -q kept c && exit 7"#;
     let first = broker.run(env::root(), &format!("{} && {line}", job_in_readme()));
     let first = first.expect(7);
-    assert!(first.stdout.contains(" docs/tutorial.md\n"), "{first}");
+    assert!(
+        first.stdout.contains(" [x] Received Hello...\n [x] Done\n"),
+        "{first}"
+    );
     assert!(!broker.is_running(), "the broker is still running");
 
     let directory = tempfile::tempdir().unwrap();

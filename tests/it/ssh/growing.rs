@@ -84,7 +84,7 @@ fn the_recipe_with_a_store_runs_on_a_host_that_lacks_the_directory() {
     for name in ["node1", "node2"] {
         hosts.add(name, Setup { script, ..PLAIN });
     }
-    let page = include_str!("../../../docs/recipes.md");
+    let page = include_str!("../../../docs/reference/recipes.md");
     let blocks = page.split("```sh\n").skip(1).take(2);
     let blocks: Vec<_> = blocks.map(|it| it.split("```").next().unwrap()).collect();
     // The store is a directory that the hosts see, in place of a file server.

@@ -1,4 +1,4 @@
-//! The tutorial's lessons, numbered as in docs/tutorial.md.
+//! The tutorial's lessons, numbered as in docs/guide/tutorial.md.
 
 /// Acknowledgement modes and the tasks of a killed worker.
 mod acknowledgements;

@@ -5,7 +5,7 @@ use crate::env::{self, Admin, Scratch, send_and_wait, words, worker_with};
 
 /// Runs the manual's example in `language`, with the command line that precedes it.
 fn check_example(language: &str) {
-    let page = std::fs::read_to_string(env::root().join("docs/persistent-commands.md")).unwrap();
+    let page = std::fs::read_to_string(env::root().join("docs/reference/commands.md")).unwrap();
     let (before, after) = page.split_once(&format!("`\n\n```{language}\n")).unwrap();
     let source = Scratch::file("example", after.split("```").next().unwrap());
     let (_, command) = before.rsplit_once("`worker --json-lines -- ").unwrap();
@@ -61,7 +61,7 @@ fn the_jq_example_works() {
 #[test]
 #[ignore = "needs Python"]
 fn the_recipe_for_a_leaking_program_restarts_it_and_fails_no_task() {
-    let page = std::fs::read_to_string(env::root().join("docs/persistent-commands.md")).unwrap();
+    let page = std::fs::read_to_string(env::root().join("docs/reference/commands.md")).unwrap();
     let (_, after) = page.split_once("leaky.py 100`\n\n```python\n").unwrap();
     let source = Scratch::file("leaky", after.split("```").next().unwrap());
     let script = "echo loading >&2; exec python3 \"$0\" 2";

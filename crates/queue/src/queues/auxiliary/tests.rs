@@ -4,7 +4,7 @@ use super::*;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-const CONCEPTS: &str = include_str!("../../../../../docs/concepts.md");
+const FORMATS: &str = include_str!("../../../../../docs/formats.md");
 const PERMISSIONS: &str = include_str!("../../../../../docs/permissions.md");
 
 /// One example of each object, with its full name for the work queue `work`.
@@ -55,7 +55,7 @@ fn the_manual_lists_each_object_with_its_type_and_lifetime() {
         [&name.replace(&"0".repeat(16), "ID"), object_type, lifetime].join(", ")
     };
     let mut expected: Vec<_> = examples("QUEUE").into_iter().map(row).collect();
-    let rows = table(CONCEPTS, "## Auxiliary queues");
+    let rows = table(FORMATS, "## Auxiliary queues");
     let mut listed: Vec<_> = rows.iter().map(|cells| cells[..3].join(", ")).collect();
     expected.sort();
     listed.sort();
@@ -92,7 +92,7 @@ fn the_manual_grants_each_permission_to_some_command() {
 #[test]
 fn the_manual_states_the_longest_queue_name_that_can_be_steered() {
     let longest = crate::task::SHORT_STRING_MAX - Auxiliary::Requests(0).name("").len();
-    let page = include_str!("../../../../../docs/watching-and-controlling.md");
+    let page = include_str!("../../../../../docs/reference/watching.md");
     assert!(page.contains(&format!("a queue name over {longest} bytes")));
 }
 
