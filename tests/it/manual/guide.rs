@@ -21,20 +21,21 @@ pub const SBATCH: &str = r#"sbatch() { if [ $# = 1 ]; then sh "$1"; else sh -c "
 /// A page starts the private broker, on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(180);
 
-/// The lines of a page that are typed, and those that it shows as their output. `scripts/check/package` runs the
-/// blocks that need root.
+/// The lines of a page that are typed, and those that it shows as their output.
 fn transcript(page: &str) -> (Vec<&str>, Vec<&str>) {
     let (mut typed, mut shown) = (Vec::new(), Vec::new());
     for block in page.split("```").skip(1).step_by(2) {
         match block.split_once('\n').unwrap() {
-            ("sh", lines) if lines.contains("sudo ") => {}
             ("sh", lines) => typed.extend(lines.lines()),
             ("console", lines) => {
                 typed.extend(lines.lines().filter_map(|line| line.strip_prefix("$ ")));
                 shown.extend(lines.lines().filter(|line| !line.starts_with(['$', '…'])));
             }
             // A line of a crontab begins with five fields.
-            (_, line) => typed.extend(line.trim_end().splitn(6, ' ').last()),
+            (_, line) if line.starts_with('*') => {
+                typed.extend(line.trim_end().splitn(6, ' ').last());
+            }
+            _ => {}
         }
     }
     (typed, shown)
