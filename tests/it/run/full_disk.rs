@@ -147,3 +147,13 @@ fn an_input_that_fills_the_disk_each_time_is_excused_once() {
         assert_eq!(ended.stdout, "1 2\n", "{ended}");
     }
 }
+
+#[test]
+#[ignore = "needs namespaces"]
+fn the_checks_for_room_do_not_fill_a_disk() {
+    let script = "mount -t tmpfs -o size=64m tmpfs disk; head -c 60M /dev/zero > disk/filler
+        worker run -j 8 --retries 0 --output disk/{} 'echo {} > {out}' ::: $(seq 300) 2> errors";
+    if let Some(ended) = with_small_disk(&User::new(), script) {
+        ended.expect(0).says("300 done");
+    }
+}

@@ -4,6 +4,7 @@ use super::{free_bytes, mount_point, nearest_directory};
 use crate::{Fault, Kind, escape, lock};
 use memchr::memmem;
 use rustix::process::{Resource, getrlimit};
+use std::fs::File;
 use std::io::{self, ErrorKind, Write as _};
 use std::path::Path;
 use std::sync::Mutex;
@@ -133,7 +134,16 @@ fn probe(directory: &Path, bytes: u64) -> io::Result<()> {
     let size = probe_size(directory).min(getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX));
     let _turn = (size > SMALL_PROBE).then(|| lock(&LARGE_PROBE_TURN));
 
-    let mut file = tempfile::tempfile_in(directory)?;
+    let file = tempfile::tempfile_in(directory)?;
+    let result = fill(&file, directory, size, bytes);
+
+    // Closing the file may not free its room yet: a command that is just starting holds a copy of the descriptor.
+    let _ = file.set_len(0);
+    result
+}
+
+/// Writes `size` bytes to a `file` in `directory`, and reserves this many further `bytes` for it.
+fn fill(mut file: &File, directory: &Path, size: u64, bytes: u64) -> io::Result<()> {
     file.write_all(&vec![1; usize::try_from(size).map_err(io::Error::other)?])?;
     if bytes == 0 {
         return Ok(());
@@ -144,7 +154,7 @@ fn probe(directory: &Path, bytes: u64) -> io::Result<()> {
         return Err(ErrorKind::StorageFull.into());
     }
     #[cfg(target_os = "linux")]
-    rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), size, bytes)?;
+    rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), size, bytes)?;
     Ok(())
 }
 
