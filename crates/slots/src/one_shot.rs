@@ -121,7 +121,7 @@ fn warn_about_input(slot: &Slot, job: &DeliveredTask) {
     if let Some(Unfilled { placeholder, .. }) = command.unfilled_beside_input(job.task.item()) {
         if slot.is_new_warning(NEEDS_FIELDS) {
             slot.outbox()
-                .warn_always(format!("`{placeholder}` {NEEDS_FIELDS}"));
+                .warn(format!("`{placeholder}` {NEEDS_FIELDS}"));
         }
     }
 }
@@ -256,6 +256,7 @@ impl ReadSchedule {
         child: &mut Child,
         buffer: &mut [u8],
         capture: &mut Capture<'_>,
+        deadline: &mut Deadline,
     ) {
         let now = Instant::now();
         if self.postponed_until.is_some_and(|at| now < at) {
@@ -272,13 +273,17 @@ impl ReadSchedule {
             if !self.has_warned_of_no_room {
                 self.has_warned_of_no_room = true;
                 slot.outbox()
-                    .warn(reason + "; the command is blocked until there is room");
+                    .warn_always(reason + "; the command is blocked until there is room");
             }
             self.postponed_until = Some(now + DISK_RETRY_INTERVAL);
             return;
         }
 
-        read_output(child, buffer, capture);
+        // Behind a slow reader, the command refills its pipe while each piece is written.
+        let pid = child.pid();
+        read_pieces(child, buffer, capture, || {
+            deadline.enforce_if_running(pid, slot.control());
+        });
         self.postponed_until = None;
     }
 }
@@ -303,8 +308,8 @@ fn exchange_until_exit(
             child.close_stdin();
         }
 
-        reads.read_if_due(slot, child, buffer, capture);
-        deadline.enforce(slot.control());
+        reads.read_if_due(slot, child, buffer, capture, &mut deadline);
+        deadline.enforce_if_running(child.pid(), slot.control());
 
         // Wait until the command exits or accepts input, or a timer is due. New output ends the wait too, unless
         // reading is postponed.
@@ -444,12 +449,27 @@ fn warn_if_process_is_left(slot: &Slot, child: &Child) {
 }
 
 fn read_output(child: &mut Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
-    child.read_stdout(buffer, |bytes| capture.stdout(bytes));
+    read_pieces(child, buffer, capture, || {});
+}
+
+fn read_pieces(
+    child: &mut Child,
+    buffer: &mut [u8],
+    capture: &mut Capture<'_>,
+    mut after_piece: impl FnMut(),
+) {
+    child.read_stdout(buffer, |bytes| {
+        capture.stdout(bytes);
+        after_piece();
+    });
     if capture.has_lost_reader() {
         // The reader of the worker's stdout is gone. Closing the pipe gives the command SIGPIPE, as if it had written
         // to the worker's stdout itself.
         child.close_stdout();
     }
 
-    child.read_stderr(buffer, |bytes| capture.stderr(bytes));
+    child.read_stderr(buffer, |bytes| {
+        capture.stderr(bytes);
+        after_piece();
+    });
 }

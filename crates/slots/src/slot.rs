@@ -180,7 +180,15 @@ impl Slot {
         let begin = |logs| LogDir::begin(logs, self.index, &job.task, &self.control, timeout);
         let log = plan.logs().and_then(begin);
 
-        Capture::new(plan, self.index, job, log, self.outbox(), &self.control)
+        Capture::new(
+            plan,
+            self.index,
+            job,
+            log,
+            self.outbox(),
+            &self.control,
+            timeout,
+        )
     }
 
     /// Returns the position of `task` in the input list of the `worker run` that started this worker, or `None` if the

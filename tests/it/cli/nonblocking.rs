@@ -95,3 +95,30 @@ $ new_task 100000 && worker --max-tasks 1 --timeout 2s -- seq {} | { sleep 4; ta
 ",
     );
 }
+
+#[test]
+#[ignore = "real time"]
+fn a_slow_reader_does_not_keep_a_command_from_timing_out() {
+    env::replay(
+        &mut env::Shell::new(),
+        "
+$ slowly() { while read -r line; do sleep 0.01; echo $line; done; }; new_task x
+$ worker --max-tasks 1 --retries 0 --timeout 1s -- sh -c 'yes $(seq 200) >&2' 2>&1 | slowly > log; grep longer log
+…took longer than 1s…
+$ [ $(wc -c < log) -lt 500000 ]
+",
+    );
+}
+
+#[test]
+#[ignore = "real time"]
+fn a_command_that_has_exited_does_not_time_out_while_its_output_is_read() {
+    env::replay(
+        &mut env::Shell::new(),
+        "
+$ slowly() { while read -r line; do sleep 0.05; done; }; yes $(seq 275) | head -c 65536 > text; new_task x
+## The pipe is full before the command starts.
+$ set -o pipefail; { cat text; worker --quiet --fail --max-tasks 1 --retries 0 --timeout 2s -- sh -c 'cat text >&2; sleep 0.5'; } 2>&1 | slowly
+",
+    );
+}

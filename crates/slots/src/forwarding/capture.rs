@@ -3,6 +3,7 @@
 use super::live::LiveOutput;
 use super::log::AttemptLog;
 use super::plan::OutputPlan;
+use super::reader_stops::ReaderStops;
 use crate::command::input;
 use crate::outbox::Outbox;
 use crate::process::control::Control;
@@ -10,7 +11,7 @@ use crate::run_output::{CommandOutput, OutputStream, RunOutput};
 use crate::{DeliveredTask, ExitStatus};
 use std::borrow::Cow;
 use std::io;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use wq_base::lock;
 use wq_base::output::Tagger;
 use wq_base::stderr::{last_bytes, shorten};
@@ -73,6 +74,8 @@ impl Relay {
 pub(crate) struct Capture<'a> {
     plan: &'a OutputPlan,
     control: &'a Control,
+    /// `None` without `--timeout`.
+    reader_stops: Option<ReaderStops>,
     wants_result: bool,
     inherits_stdout: bool,
     stdout: Relay,
@@ -91,6 +94,7 @@ impl<'a> Capture<'a> {
         log: Option<AttemptLog<'a>>,
         outbox: &Outbox,
         control: &'a Control,
+        timeout: Option<Duration>,
     ) -> Self {
         let tagger = plan.tag().map(|template: &TagTemplate| {
             let tag = template.fill(input(slot, Some(job)));
@@ -115,6 +119,7 @@ impl<'a> Capture<'a> {
         Self {
             plan,
             control,
+            reader_stops: timeout.map(|_| ReaderStops::default()),
             wants_result,
             inherits_stdout: plan.inherits_stdout() && !wants_result,
             stdout: relay(tagger.clone()),
@@ -192,9 +197,20 @@ impl<'a> Capture<'a> {
         if relayed.is_empty() {
             return;
         }
-        if let Err(error) = write_now(self.plan.destination(), relayed, self.control) {
-            output.failure.get_or_insert(error);
+        if let Err(error) = self.write_now(self.plan.destination(), relayed) {
+            self.run.output.failure.get_or_insert(error);
         }
+    }
+
+    /// Writes a running command's `bytes` to `stream`, and takes any stop of its reader off the command's time.
+    fn write_now(&mut self, stream: OutputStream, bytes: &[u8]) -> io::Result<()> {
+        let Some(stops) = &mut self.reader_stops else {
+            return stream.write(bytes);
+        };
+
+        let stopped = stops.measure(bytes, |piece| stream.write(piece))?;
+        *lock(&self.control.blocked) += stopped;
+        Ok(())
     }
 
     /// Makes the capture keep what stderr says about missing files.
@@ -222,7 +238,7 @@ impl<'a> Capture<'a> {
         let (relayed, buffered) = self.stderr.split(&bytes, self.plan.is_concurrent());
         output.stderr.push(buffered);
         if !relayed.is_empty() {
-            let _ = write_now(OutputStream::Stderr, relayed, self.control);
+            let _ = self.write_now(OutputStream::Stderr, relayed);
         }
     }
 
@@ -281,19 +297,6 @@ impl<'a> Capture<'a> {
         };
         self.run
     }
-}
-
-/// Writes a running command's `bytes` to `stream`. A wait for a stalled reader does not count towards `--timeout`.
-fn write_now(stream: OutputStream, bytes: &[u8], control: &Control) -> io::Result<()> {
-    // Shorter writes do count, so that a command that prints endlessly still times out.
-    const STALL: Duration = Duration::from_millis(100);
-
-    let started = Instant::now();
-    let result = stream.write(bytes);
-    if started.elapsed() >= STALL {
-        *lock(&control.blocked) += started.elapsed();
-    }
-    result
 }
 
 /// Appends `bytes` to `tail`, and keeps only its last [`TAIL`] bytes.

@@ -5,6 +5,7 @@ mod live;
 mod log;
 mod log_writer;
 mod plan;
+mod reader_stops;
 
 pub(super) use capture::Capture;
 pub use log::LogDir;

@@ -355,7 +355,7 @@ fn pidfd(_: Pid) -> Option<OwnedFd> {
 }
 
 /// Whether the child process `pid` has exited. This does not reap it.
-fn is_zombie(pid: Pid) -> bool {
+pub(super) fn is_zombie(pid: Pid) -> bool {
     let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     !matches!(waitid(WaitId::Pid(pid), options), Ok(None))
 }

@@ -1,9 +1,10 @@
 //! Enforces `--timeout` and `--kill-after`.
 
+use super::child::is_zombie;
 use super::control::Control;
 use crate::ExitStatus;
 use crate::config::TimeLimits;
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal};
 use std::time::{Duration, Instant};
 use wq_base::lock;
 
@@ -49,6 +50,14 @@ impl Deadline {
         let pause = total.saturating_sub(std::mem::replace(&mut self.suspended, total));
         self.due = self.due.map(|due| due + pause);
         pause
+    }
+
+    /// Like [`Self::enforce`], but spares a `command` that has exited while its output waited for a slow reader.
+    pub(crate) fn enforce_if_running(&mut self, command: Pid, control: &Control) {
+        let is_due = self.due.is_some_and(|due| due <= Instant::now());
+        if !is_due || !is_zombie(command) {
+            self.enforce(control);
+        }
     }
 
     /// Sends the signal that is due, if any.

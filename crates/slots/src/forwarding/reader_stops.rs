@@ -1,0 +1,84 @@
+//! Tells a reader that has stopped, such as a pager, from a reader that is only slow. The wait for a stopped reader does
+//! not count towards `--timeout`. The wait for a slow reader does, or a command that prints for ever would never end.
+
+use std::io;
+use std::time::{Duration, Instant};
+
+/// A reader has stopped if it does not take this many bytes in this time. A full pipe gains room a page at a time.
+const PIECE_SIZE: usize = 4096;
+const MIN_STOP: Duration = Duration::from_millis(500);
+
+/// A reader that stops more often than this during one attempt is a slow reader after all, unless the stops are long.
+const MAX_STOPS: u32 = 20;
+const LONG_STOP: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub(super) struct ReaderStops {
+    count: u32,
+}
+
+impl ReaderStops {
+    /// Passes `bytes` to `write` in pieces that end with a line, and returns for how long the reader has stopped.
+    pub(super) fn measure(
+        &mut self,
+        mut bytes: &[u8],
+        write: impl Fn(&[u8]) -> io::Result<()>,
+    ) -> io::Result<Duration> {
+        let mut stopped = Duration::ZERO;
+        while !bytes.is_empty() {
+            let (piece, rest) = bytes.split_at(end_of_piece(bytes));
+            bytes = rest;
+
+            let started = Instant::now();
+            write(piece)?;
+            stopped += self.excuse(started.elapsed());
+        }
+        Ok(stopped)
+    }
+
+    /// Returns how much of the `wait` for one piece does not count towards `--timeout`.
+    fn excuse(&mut self, wait: Duration) -> Duration {
+        if wait >= LONG_STOP {
+            return wait;
+        }
+        if wait < MIN_STOP || self.count == MAX_STOPS {
+            return Duration::ZERO;
+        }
+
+        self.count += 1;
+        wait
+    }
+}
+
+/// Lines stay whole, because several workers may append to one log.
+fn end_of_piece(bytes: &[u8]) -> usize {
+    let beyond = bytes.get(PIECE_SIZE..).unwrap_or_default();
+    memchr::memchr(b'\n', beyond).map_or(bytes.len(), |newline| PIECE_SIZE + newline + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn excused_seconds(waits_ms: &[u64]) -> u64 {
+        let mut stops = ReaderStops::default();
+        let waits = waits_ms.iter().copied().map(Duration::from_millis);
+        waits.map(|wait| stops.excuse(wait).as_secs()).sum()
+    }
+
+    #[test]
+    fn a_pager_is_excused_but_a_slow_reader_is_not() {
+        assert_eq!(excused_seconds(&[3_600_000, 0, 60_000]), 3660);
+        assert_eq!(excused_seconds(&[5000; 1000]), 100);
+
+        let slow_then_paged = [&[400; 1000][..], &[1000; 30], &[60_000]].concat();
+        assert_eq!(excused_seconds(&slow_then_paged), 80);
+    }
+
+    #[test]
+    fn a_piece_ends_with_a_line() {
+        assert_eq!(end_of_piece(b"a\nb"), 3);
+        assert_eq!(end_of_piece(&b"123456789\n".repeat(1000)), 4100);
+        assert_eq!(end_of_piece(&[b'x'; 9000]), 9000);
+    }
+}
