@@ -9,6 +9,15 @@ use std::path::{Component, Path, PathBuf};
 /// The bits of a command's digest that its values change.
 const VALUE_BITS: u64 = 0xffff_ffff;
 
+/// Which paths to the working directory are removed from the start of a value.
+#[derive(Clone, Copy)]
+pub(super) enum Prefix {
+    /// Any path, even one through a symbolic link, as `$PWD` may be.
+    Any,
+    /// Only the real path, as in the stamps of release 1.0.0.
+    Real,
+}
+
 /// Whether two digests are of the same command, whatever its values were.
 pub(super) fn is_same_command(first: u64, second: u64) -> bool {
     (first ^ second) & !VALUE_BITS == 0
@@ -16,12 +25,17 @@ pub(super) fn is_same_command(first: u64, second: u64) -> bool {
 
 /// Mixes `values` into the digest of a `command`. Values that name `input_files` count as empty, because the stamp has
 /// the versions of those files.
-pub(super) fn with_values(command: u64, values: &[Vec<u8>], input_files: &[&Path]) -> u64 {
+pub(super) fn with_values(
+    command: u64,
+    values: &[Vec<u8>],
+    input_files: &[&Path],
+    prefix: Prefix,
+) -> u64 {
     let mut text = Vec::new();
     for value in values {
         let path = Path::new(OsStr::from_bytes(value));
         if !input_files.contains(&path) {
-            text.extend(without_spelling(path).as_os_str().as_bytes());
+            text.extend(without_spelling(path, prefix).as_os_str().as_bytes());
         }
         text.push(0);
     }
@@ -30,13 +44,23 @@ pub(super) fn with_values(command: u64, values: &[Vec<u8>], input_files: &[&Path
 }
 
 /// Spells a `value` that may be a path relative to the working directory, without `./` and a final slash.
-fn without_spelling(value: &Path) -> PathBuf {
-    let directory = value
-        .is_absolute()
-        .then(env::current_dir)
-        .and_then(Result::ok);
-    let relative = directory.and_then(|directory| value.strip_prefix(directory).ok());
-
-    let parts = relative.unwrap_or(value).components();
+fn without_spelling(value: &Path, prefix: Prefix) -> PathBuf {
+    let parts = below_working_directory(value, prefix)
+        .unwrap_or(value)
+        .components();
     parts.filter(|part| *part != Component::CurDir).collect()
+}
+
+fn below_working_directory(value: &Path, prefix: Prefix) -> Option<&Path> {
+    if !value.is_absolute() {
+        return None;
+    }
+    let real = env::current_dir().ok()?;
+
+    let leads_here = |path: &&Path| path.canonicalize().is_ok_and(|path| path == real);
+    let start = match prefix {
+        Prefix::Any if !value.starts_with(&real) => value.ancestors().find(leads_here)?,
+        Prefix::Any | Prefix::Real => &real,
+    };
+    value.strip_prefix(start).ok()
 }

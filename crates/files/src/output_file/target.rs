@@ -1,6 +1,7 @@
 //! The `--output` file of an input, and the facts that decide whether that file is made.
 
 use super::file_info::{FileInfo, Version, is_older};
+use super::maker::Prefix;
 use super::rules::{self, Decision, Facts, Found, Inputs, Origin};
 use super::settings::OutputSettings;
 use super::stamp::{CONSUMED, Role, Stamp};
@@ -225,7 +226,8 @@ impl<'a> Target<'a> {
             is_same_command: maker::is_same_command(stamp.maker, command),
             has_other_values: has_known_values
                 && self.settings.template.has_columns()
-                && stamp.maker != self.maker(survey),
+                && stamp.maker != self.maker(survey, Prefix::Any)
+                && stamp.maker != self.maker(survey, Prefix::Real),
             has_consumed: stamp.inputs.last() == Some(&CONSUMED),
             is_intact: stamp.is_intact(output),
         })
@@ -233,7 +235,7 @@ impl<'a> Target<'a> {
 
     /// Returns the digest of the command for the output's stamp. A single value needs no place there, because it names
     /// the output.
-    pub(super) fn maker(&self, survey: &Survey) -> u64 {
+    pub(super) fn maker(&self, survey: &Survey, prefix: Prefix) -> u64 {
         let settings = self.settings;
         if !settings.template.has_columns() {
             return settings.command_digest;
@@ -243,7 +245,7 @@ impl<'a> Target<'a> {
             .template
             .passed_values(&settings.command_line, self.body);
         let files: Vec<&Path> = survey.input_files().map(|input| &*input.path).collect();
-        maker::with_values(settings.command_digest, &values, &files)
+        maker::with_values(settings.command_digest, &values, &files, prefix)
     }
 
     /// Whether replacing the output would replace the file at `name`, which leads to the same `file` as the output. It

@@ -3,6 +3,7 @@
 use super::Attempt;
 use crate::output_file::extras::Extras;
 use crate::output_file::file_info::{FileInfo, Version, is_older};
+use crate::output_file::maker::Prefix;
 use crate::output_file::mark::Mark;
 use crate::output_file::replacement::Replacement;
 use crate::output_file::rules::{self, Decision, Fate, Found, Loss};
@@ -111,7 +112,7 @@ impl Attempt<'_> {
 
         let stamp = Stamp {
             role: Role::Output,
-            maker: self.target.maker(after),
+            maker: self.target.maker(after, Prefix::Any),
             own: result.version,
             inputs,
             next: first_extra,
