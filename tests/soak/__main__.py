@@ -1,6 +1,6 @@
 """Both commands under fire on real brokers: many short jobs, each checked against the rules in ledger.py,
-pauses.py, bad_hosts.py, ordinary.py, runs.py, hosts.py, crashes.py, lists.py, directories.py, transfer.py
-and power_cuts.py. scripts/soak says how to use it."""
+pauses.py, bad_hosts.py, ordinary.py, runs.py, hosts.py, crashes.py, lists.py, directories.py, transfer.py,
+power_cuts.py and unequal_hosts.py. scripts/soak says how to use it."""
 
 import argparse
 import itertools
@@ -27,6 +27,7 @@ import power_cuts
 import records
 import runs
 import trouble
+import unequal_hosts
 from broker import ROOT, Site
 from job import Job
 
@@ -148,6 +149,8 @@ class Soak:
         for thread in threads:
             thread.join()
         self.run_jobs_without_faults(bad_host_jobs)
+        if bad_host_jobs:
+            unequal_hosts.run(self)
         self.print_figures(happened)
 
     def print_figures(self, happened):
@@ -174,6 +177,7 @@ parser.add_argument("minutes", type=float, nargs="?", default=1)
 parser.add_argument("--seed", type=int, default=int(time.time()))
 parser.add_argument("--cluster", action="store_true")
 parser.add_argument("--power-cuts", type=int)
+parser.add_argument("--unequal-hosts", action="store_true")
 parser.add_argument("--sabotage", action="store_true")
 arguments = parser.parse_args()
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
@@ -181,6 +185,9 @@ soak = Soak(arguments)
 try:
     if arguments.cluster:
         soak.run(trouble.acts, plan.cluster_job, lanes=1)
+    elif arguments.unequal_hosts:
+        unequal_hosts.run(soak)
+        soak.print_figures({})
     elif arguments.power_cuts:
         power_cuts.run(soak, arguments.power_cuts)
         soak.print_figures({})

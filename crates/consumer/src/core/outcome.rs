@@ -72,7 +72,7 @@ impl Worker {
 
     /// Reports an attempt that succeeded or failed without being interrupted or cancelled, and starts to acknowledge,
     /// retry or dead-letter its task.
-    fn complete_attempt(&mut self, held: Held, outcome: Outcome) {
+    pub(super) fn complete_attempt(&mut self, held: Held, outcome: Outcome) {
         let elapsed = held
             .ran_for
             .unwrap_or(self.now.saturating_duration_since(held.since));

@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use wq_files::transfer::Load;
-use wq_queue::task::Task;
-use wq_slots::{CannotRun, FetchEnd, FilesId, Outcome};
+use wq_queue::task::{Task, headers};
+use wq_slots::{CannotRun, ExitStatus, FetchEnd, FilesId, Outcome};
 
 /// For how long a worker that has given up a task takes no other, apart from some round trips. It would otherwise get
 /// that very task again.
@@ -118,6 +118,7 @@ impl Worker {
             waiting: self
                 .tasks
                 .iter(STARTABLE)
+                .filter(|held| may_move(&held.job.task))
                 .filter_map(|held| held.job.files)
                 .collect(),
         })
@@ -306,6 +307,10 @@ impl Worker {
             .on_return(self.now.saturating_duration_since(held.since));
 
         match result {
+            // The output is committed, so no later attempt would print this attempt's stdout.
+            Ok(outcome) if self.stop.is_forced() && outcome.status == ExitStatus::Exit(0) => {
+                self.complete_attempt(held, outcome);
+            }
             Ok(outcome) => self.end_attempt(held, outcome),
             Err(_) => self.release_uncounted(held),
         }
@@ -325,6 +330,11 @@ impl Worker {
     pub fn started(&self) -> usize {
         self.tasks.count(STARTED)
     }
+}
+
+/// Whether `task` may move to a faster host. A last attempt that another worker has left to this one would only come back.
+fn may_move(task: &Task) -> bool {
+    headers::count(task, headers::DEFERRALS) == 0
 }
 
 impl Transfers {

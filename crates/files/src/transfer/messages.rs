@@ -83,7 +83,7 @@ pub(super) struct HostStatus {
     /// For how long each command has been running, and how long a command usually takes.
     pub ages: Vec<Duration>,
     pub run_time: Duration,
-    /// The positions of the inputs that have not started.
+    /// The positions of the inputs that have not started, and may move to another host.
     pub waiting: Vec<u64>,
 }
 

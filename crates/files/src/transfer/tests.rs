@@ -231,7 +231,7 @@ fn a_second_copy_of_an_input_is_turned_away_while_a_host_has_the_first() {
 }
 
 #[test]
-fn a_success_counts_as_unreported_only_once_its_session_has_ended() {
+fn a_success_counts_as_unreported_once_its_session_has_ended() {
     let first = Rig::new();
     let second = Rig::connected(tempfile::tempdir().unwrap(), Arc::clone(&first.server));
     first
@@ -241,6 +241,40 @@ fn a_success_counts_as_unreported_only_once_its_session_has_ended() {
     assert_eq!(second.ask(1, "a.in").1, Reply::Elsewhere);
 
     first.files.close();
+    assert_eq!(second.ask(1, "a.in").1, Reply::Done);
+}
+
+#[test]
+fn a_claim_lapses_with_its_lease_and_does_not_come_back_with_it() {
+    let first = Rig::new();
+    let second = Rig::connected(tempfile::tempdir().unwrap(), Arc::clone(&first.server));
+    let (mut lapsed, _) = first.ask(1, "a.in");
+    receive_files(&mut lapsed, second.directory.path(), Source::User).unwrap();
+    assert_eq!(second.ask(1, "a.in").1, Reply::Elsewhere);
+
+    first.has_lease.store(false, Ordering::SeqCst);
+    let (_running, reply) = second.ask(1, "a.in");
+    assert!(matches!(reply, Reply::Run(_)), "{reply:?}");
+
+    first.has_lease.store(true, Ordering::SeqCst);
+    send_entries(&mut lapsed, &[file("a.out")]).unwrap();
+    assert_eq!(lapsed.receive::<Verdict>(), Err(TransferError::Closed));
+    assert_eq!(first.ask(1, "a.in").1, Reply::Elsewhere);
+
+    second.files.close();
+    assert_eq!(first.names(), ["a.in", "secret"]);
+}
+
+#[test]
+fn no_input_waits_for_the_report_of_a_host_without_a_lease() {
+    let first = Rig::new();
+    let second = Rig::connected(tempfile::tempdir().unwrap(), Arc::clone(&first.server));
+    first
+        .give_back(&[file("a.out")])
+        .receive::<Verdict>()
+        .unwrap();
+
+    first.has_lease.store(false, Ordering::SeqCst);
     assert_eq!(second.ask(1, "a.in").1, Reply::Done);
 }
 

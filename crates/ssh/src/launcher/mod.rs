@@ -32,7 +32,7 @@ use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, on_signal, spawn};
 use wq_files::transfer::{OtherHosts, Server, TrafficMeter};
 use wq_slots::sink;
-use wq_slots::sink::{HostFate, HostFates, OutcomeSink, Progress, Receipt};
+use wq_slots::sink::{Halt, HostFate, HostFates, OutcomeSink, Progress, Receipt};
 
 enum Input {
     Signal(AgentRequest),
@@ -79,6 +79,7 @@ struct Launcher<'a> {
     /// Passes the task outcomes to `worker run`. `None` for a plain `worker -S`.
     outcomes: Option<Outcomes<'a>>,
     meter: TrafficMeter,
+    stop_signals: u32,
     outbox: Sender<Input>,
 }
 
@@ -195,6 +196,7 @@ fn launch(
             Outcomes::new(sink, Box::new(move || send_soon(&outbox, Input::Wake)))
         }),
         meter: TrafficMeter::default(),
+        stop_signals: 0,
         outbox,
     };
     launcher.supervise(&inbox)
@@ -329,8 +331,18 @@ impl Launcher<'_> {
     fn on_signal(&mut self, request: &AgentRequest) {
         if *request == AgentRequest::Stop {
             self.output.on_stop();
+            self.stop_signals += 1;
+        }
+        if self.stop_signals > 1 {
+            self.end_commits();
         }
         self.supervisor.on_request(request);
+    }
+
+    fn end_commits(&self) {
+        if let Some(files) = &self.job.files {
+            files.end_commits();
+        }
     }
 
     /// Handles a `notice` from the ssh session `serial` of host `index`. Ignores it unless that is the host's current
@@ -422,7 +434,11 @@ impl Launcher<'_> {
         for notice in notices {
             match notice {
                 sink::Notice::Closed => return ControlFlow::Break(()),
-                sink::Notice::Halt(_) => self.supervisor.on_halt(),
+                sink::Notice::Halt(Halt::Drain) => self.supervisor.on_halt(),
+                sink::Notice::Halt(Halt::Terminate) => {
+                    self.end_commits();
+                    self.supervisor.on_halt();
+                }
                 sink::Notice::FinishedElsewhere => self.supervisor.on_finished_elsewhere(),
                 _ => {}
             }

@@ -266,6 +266,15 @@ fn an_uncertain_complaint_about_a_file_causes_one_warning() {
 }
 
 #[test]
+fn a_missed_file_fails_an_input_that_is_a_directory() {
+    let script =
+        "mkdir a; touch a/x notes; run --output {}.n 'cat notes {}/x | wc -l > {out}' ::: a";
+    shell(&User::new(), script)
+        .expect(1)
+        .says("--basefile notes");
+}
+
+#[test]
 fn a_template_that_never_matches_is_named_and_advice_includes_force() {
     let script = "touch a b b.srt ref ref.fai; run --bf ref --tf '{}*.fq' --tf {}.srt --output {}.out cp {} {out} ::: a b";
     let ended = shell(&User::new(), script)
@@ -309,4 +318,14 @@ fn a_script_that_misses_a_file_fails_unless_it_changes_its_directory() {
             .expect(code)
             .says("--basefile words");
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn after_a_halt_every_stored_output_has_printed_its_stdout() {
+    let script = "for round in 1 2 3; do
+            run -j 8 --halt now,fail=1 --output $round/{} '[ {} != 30 ] && echo {} | tee {out}' ::: $(seq 99) > printed
+            [ -s printed ] && sort printed | diff - <(ls $round) || exit
+        done";
+    shell(&User::new(), script).expect(0);
 }

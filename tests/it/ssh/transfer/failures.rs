@@ -2,6 +2,9 @@
 
 use super::fleet::{Fleet, has_part_of};
 use crate::env::{self, Running};
+use rustix::process::Signal;
+use std::thread;
+use std::time::Duration;
 
 /// Makes an input of 2 MB. Its end cannot be in transit yet when the link stalls.
 const MAKE_INPUT: &str = "head -c 2000000 /dev/urandom > input; cp input ../original";
@@ -108,4 +111,42 @@ fn an_input_whose_stdout_is_lost_after_its_output_has_arrived_runs_again() {
     link.to_user.release();
 
     assert_eq!(run.ended().expect(0).stdout.lines().count(), 200_000);
+}
+
+#[test]
+#[ignore = "real time, needs sshd"]
+fn an_input_whose_output_returns_during_a_forced_stop_prints_once() {
+    for (options, signals, expected) in [("", 2, ["", "x\n"]), ("--grace 0s", 1, ["x\n", ""])] {
+        let Some(fleet) = Fleet::new(&["a"]) else {
+            return;
+        };
+        fleet.script(
+            "job",
+            r#"touch "$BOARD/started"; until [ -e "$BOARD/go" ]; do sleep 0.05; done
+            echo "$1" | tee "$2"; touch "$BOARD/ended""#,
+        );
+        let job =
+            format!("run -S a --transfer {options} --output {{}}.out ./job {{}} {{out}} ::: x");
+        let link = fleet.link("a");
+
+        let run = fleet.start(&job);
+        fleet.wait_for_post("started");
+        link.to_host.stall_after(0);
+        link.to_user.stall_after(0);
+        fleet.post("go");
+        fleet.wait_for_post("ended");
+
+        // Signals in quick succession count as one. The host hears of them only after the output has arrived.
+        let pause = || thread::sleep(Duration::from_millis(500));
+        for _ in 0..signals {
+            run.signal(Signal::INT);
+            pause();
+        }
+        link.to_user.release();
+        pause();
+        link.to_host.release();
+
+        let printed = [run.ended().stdout, fleet.worker(&job).expect(0).stdout];
+        assert_eq!(printed, expected, "{options}");
+    }
 }

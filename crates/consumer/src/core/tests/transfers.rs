@@ -2,6 +2,7 @@
 
 use super::super::testing::task;
 use super::*;
+use wq_queue::task::headers::DEFERRALS;
 use wq_slots::FetchEnd;
 
 /// A worker with one slot and a fixed prefetch count, which runs `a`, and is fetching `b` and `c`.
@@ -201,4 +202,31 @@ fn a_fetched_task_waits_behind_a_long_command_until_another_worker_finds_the_que
         }));
         assert_eq!(has(&actions, "publish 1 b"), is_released, "{actions:?}");
     }
+}
+
+#[test]
+fn a_task_that_another_worker_has_left_to_this_one_is_not_offered_for_a_move() {
+    for (deferrals, offered) in [("0", 1), ("1", 0)] {
+        let mut script = Script::new(Settings {
+            transfers: true,
+            ..settings()
+        });
+        let mut last = task("a");
+        last.properties = last.properties.with_header(DEFERRALS, deferrals.to_owned());
+
+        assert_eq!(script.deliver(&last), ["fetch a as 1"]);
+        assert_eq!(script.worker.load().unwrap().waiting.len(), offered);
+    }
+}
+
+#[test]
+fn an_output_that_is_committed_during_a_forced_stop_counts() {
+    let mut script = running();
+    end_command(&mut script);
+    script.on(Input::Signal);
+    script.on(Input::Signal);
+
+    let mut actions = commit(&mut script, 1);
+    actions.extend(script.on(Input::ConsumerStopped));
+    assert!(has(&actions, "ack 1"), "{actions:?}");
 }

@@ -23,7 +23,7 @@ pub struct Load {
     /// When each running command has started.
     pub running_since: Vec<Instant>,
     pub run_time: Duration,
-    /// The positions of the inputs that have not started.
+    /// The positions of the inputs that have not started, and may move to another host.
     pub waiting: Vec<u64>,
 }
 

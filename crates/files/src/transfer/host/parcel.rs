@@ -8,6 +8,7 @@ use crate::transfer::link::MustStop;
 use crate::transfer::messages::{CommandReport, Verdict};
 use crate::transfer::tree::{Destination, send_files, size_of_tree};
 use std::path::PathBuf;
+use std::sync::Arc;
 use wq_base::disk;
 
 /// The files that are to return, which are all in the directory of `{out}`.
@@ -82,6 +83,13 @@ impl Parcel {
             // The user's machine says why before it closes the stream early.
             Ok(()) | Err(TransferError::Closed) => {}
             Err(error) => return Err(error),
+        }
+
+        // An output that has left may be committed by now, and then its stdout must follow, even in a forced stop.
+        let has_stdout =
+            matches!(&self.report, CommandReport::Succeeded(success) if success.has_stdout);
+        if has_stdout && self.is_likely_accepted() {
+            self.arrival.stream.must_stop = Arc::new(|| false);
         }
 
         let end = match self.arrival.stream.receive()? {

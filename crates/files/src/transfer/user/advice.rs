@@ -162,9 +162,9 @@ impl Server {
         }
     }
 
-    /// Whether the command for the files with these `names` may have left its working directory. A name in its stderr
-    /// then need not mean the user's file of that name.
-    pub(super) fn may_change_directory(&self, names: &[PathBuf]) -> bool {
+    /// Whether the command may have left its working directory. A name in its stderr then need not mean the user's file
+    /// of that name.
+    pub(super) fn may_change_directory(&self) -> bool {
         let line = self
             .settings
             .command
@@ -179,8 +179,7 @@ impl Server {
             words.any(|word| matches!(word, b"cd" | b"pushd" | b"chdir"))
         };
 
-        names.iter().any(|name| self.directory.join(name).is_dir())
-            || scripts.chain([line]).any(has_cd)
+        scripts.chain([line]).any(has_cd)
     }
 
     /// Tells the user of files that seem to belong to the `existing` files of an input, and stay behind.

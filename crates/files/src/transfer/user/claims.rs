@@ -1,7 +1,10 @@
 //! Lets only one host at a time have an input. A lost session can leave a task and its retry in the queue together.
+//!
+//! A claim lapses with the lease of its session: that host has suspended its commands, and may never be heard of again.
 
 use super::dispatch::SessionId;
-use std::sync::Mutex;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 use wq_base::lock;
@@ -16,7 +19,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub(super) enum Progress {
     #[default]
     Open,
-    Claimed,
     /// The command has succeeded, and any output file is stored. Its stdout follows with its outcome.
     Succeeded {
         session: SessionId,
@@ -24,38 +26,90 @@ pub(super) enum Progress {
     },
 }
 
+/// A function that says whether a session has its lease.
+pub(super) type HasLease = Arc<dyn Fn() -> bool + Send + Sync>;
+
 #[derive(Default)]
-pub(super) struct Claims(Mutex<NumberMap<Progress>>);
+pub(super) struct Claims(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    progress: NumberMap<Progress>,
+    /// The session that has claimed each input, by the input's position.
+    holders: HashMap<u64, SessionId>,
+    /// The leases of the connected sessions.
+    leases: HashMap<SessionId, HasLease>,
+}
 
 impl Claims {
-    /// Claims the input at `position`, and returns its progress so far. Returns `None` if another attempt keeps the input,
-    /// or if its success is still on its way from a session that `may_report`. The hosts soon learn of such a success, and
-    /// skip the input.
-    pub(super) fn claim(
-        &self,
-        position: u64,
-        may_report: impl Fn(SessionId) -> bool,
-    ) -> Option<Progress> {
-        let mut inputs = lock(&self.0);
-        match inputs.get(position) {
-            Progress::Claimed => drop(inputs),
-            Progress::Succeeded { session, .. } if may_report(session) => drop(inputs),
-            _ => return Some(inputs.set(position, Progress::Claimed)),
+    pub(super) fn connect(&self, session: SessionId, has_lease: HasLease) {
+        lock(&self.0).leases.insert(session, has_lease);
+    }
+
+    pub(super) fn disconnect(&self, session: SessionId) {
+        lock(&self.0).leases.remove(&session);
+    }
+
+    /// Claims the input at `position` for `session`, and returns its progress so far. Returns `None` if another attempt
+    /// keeps the input, or if its success is still on its way. The hosts soon learn of such a success, and skip the input.
+    pub(super) fn claim(&self, position: u64, session: SessionId) -> Option<Progress> {
+        let mut state = lock(&self.0);
+        if state.is_available(position, session) {
+            return Some(state.grant(position, session));
         }
+        drop(state);
 
         let deadline = Instant::now() + MAX_WAIT;
         while Instant::now() < deadline {
             thread::sleep(POLL_INTERVAL);
 
-            let mut inputs = lock(&self.0);
-            if inputs.get(position) == Progress::Open {
-                return Some(inputs.set(position, Progress::Claimed));
+            let mut state = lock(&self.0);
+            if state.progress.get(position) == Progress::Open
+                && state.is_available(position, session)
+            {
+                return Some(state.grant(position, session));
             }
         }
         None
     }
 
-    pub(super) fn release(&self, position: u64, progress: Progress) {
-        lock(&self.0).set(position, progress);
+    pub(super) fn is_held_by(&self, position: u64, session: SessionId) -> bool {
+        lock(&self.0).holders.get(&position) == Some(&session)
+    }
+
+    /// Ends the claim of `session`, unless another session has taken the input over.
+    pub(super) fn release(&self, position: u64, session: SessionId, progress: Progress) {
+        let mut state = lock(&self.0);
+        if state.holders.get(&position) == Some(&session) {
+            state.holders.remove(&position);
+            state.progress.set(position, progress);
+        }
+    }
+}
+
+impl State {
+    fn is_available(&self, position: u64, claimant: SessionId) -> bool {
+        // A session that has ended releases its claims itself, once any commit is complete.
+        if let Some(holder) = self.holders.get(&position) {
+            let has_lapsed = self
+                .leases
+                .get(holder)
+                .is_some_and(|has_lease| !has_lease());
+            return *holder != claimant && has_lapsed;
+        }
+
+        let Progress::Succeeded { session, .. } = self.progress.get(position) else {
+            return true;
+        };
+        let may_report = self
+            .leases
+            .get(&session)
+            .is_some_and(|has_lease| has_lease());
+        session == claimant || !may_report
+    }
+
+    fn grant(&mut self, position: u64, session: SessionId) -> Progress {
+        self.holders.insert(position, session);
+        self.progress.get(position)
     }
 }

@@ -93,9 +93,8 @@ impl Exchange<'_> {
             }
         };
 
-        let is_other_live_session =
-            |session| session != self.files.session && lock(&server.dispatch).is_connected(session);
-        let Some(progress) = server.claims.claim(input.position, is_other_live_session) else {
+        let session = self.files.session;
+        let Some(progress) = server.claims.claim(input.position, session) else {
             return self.stream.send(&Reply::Elsewhere);
         };
         self.progress = progress;
@@ -105,7 +104,9 @@ impl Exchange<'_> {
             Some(settings) => self.run_with_output(input, listing, settings),
             None => self.run_without_output(input),
         };
-        server.claims.release(input.position, self.progress);
+        server
+            .claims
+            .release(input.position, session, self.progress);
         result
     }
 
@@ -257,9 +258,12 @@ impl Exchange<'_> {
         };
 
         match self.receive_with_room(target, attempt.path(), &success) {
-            Ok(()) => Ok(Obtained::Output {
-                has_stdout: success.has_stdout,
-            }),
+            Ok(()) => {
+                self.await_right_to_commit(input.position)?;
+                Ok(Obtained::Output {
+                    has_stdout: success.has_stdout,
+                })
+            }
             Err(error) => Ok(Obtained::Nothing(Some(self.verdict_after(
                 error,
                 target,
@@ -271,7 +275,7 @@ impl Exchange<'_> {
     /// Calls `work` with the means to wait for room on this machine's disk for as long as the host waits too.
     fn waiting<T>(&self, work: impl FnOnce(RoomWait<'_>) -> T) -> T {
         work(RoomWait {
-            must_stop: &|| !self.stream.is_open(),
+            must_stop: &|| !self.stream.is_open() || !self.server.may_commit(),
             warn: &|text| self.server.advice().report.warn_always(&text),
         })
     }
@@ -359,16 +363,11 @@ impl Exchange<'_> {
         self.stream.announce(size);
         self.send_files(&names)?;
         self.stream.announce(0);
-        self.await_command(&journey, &names)
+        self.await_command(&journey)
     }
 
-    /// Waits until the command for the files with these `names` has ended. Returns `None` if it has not succeeded, and the
-    /// host knows that.
-    fn await_command(
-        &mut self,
-        journey: &Journey<'_>,
-        names: &[PathBuf],
-    ) -> Result<Option<Success>, TransferError> {
+    /// Waits until the command has ended. Returns `None` if it has not succeeded, and the host knows that.
+    fn await_command(&mut self, journey: &Journey<'_>) -> Result<Option<Success>, TransferError> {
         let success = match self.stream.receive()? {
             CommandReport::Succeeded(success) => success,
             CommandReport::Failed { stderr } => {
@@ -386,7 +385,7 @@ impl Exchange<'_> {
 
         // A pipeline succeeds even if its first command has missed a file.
         let missed = journey.surely_missed(&success.complaints);
-        if !missed.is_empty() && !self.server.may_change_directory(names) {
+        if !missed.is_empty() && !self.server.may_change_directory() {
             let reason = format!("the command has missed {}", journey.describe(&missed));
             return self.stream.send(&Verdict::Missed(reason)).map(|()| None);
         }
@@ -435,7 +434,7 @@ impl Exchange<'_> {
         }
     }
 
-    /// Receives the output into `staged`, and its extra files beside it. Returns once they may be committed.
+    /// Receives the output into `staged`, and its extra files beside it.
     fn receive_output(&mut self, staged: &Path, success: &Success) -> Result<(), TransferError> {
         let keeps_extras = self.server.settings.extra_files == Some(ExtraFiles::Keep);
         let is_wanted = |name: &OsStr| {
@@ -445,10 +444,14 @@ impl Exchange<'_> {
             is_wanted: &is_wanted,
             ran: &success.ran,
         };
-        receive_files(&mut self.stream, staged.parent().unwrap_or(staged), source)?;
+        receive_files(&mut self.stream, staged.parent().unwrap_or(staged), source).map(drop)
+    }
 
+    /// Waits until the output of the input at `position` may be committed, and fails if it never may.
+    fn await_right_to_commit(&self, position: u64) -> Result<(), TransferError> {
         // Without a lease, the input may be running on another host by now.
-        while self.stream.is_open() {
+        let has_claim = || self.server.claims.is_held_by(position, self.files.session);
+        while self.stream.is_open() && has_claim() && self.server.may_commit() {
             if (self.files.has_lease)() {
                 return Ok(());
             }

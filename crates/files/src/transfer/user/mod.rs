@@ -22,7 +22,7 @@ use super::tree::size_of_tree;
 use crate::output_file::{OutputSettings, shown};
 use crate::transfer::job::{ByteCounts, InputCheck};
 use advice::Advice;
-use claims::{Claims, Progress};
+use claims::{Claims, HasLease, Progress};
 use crossbeam_channel::Receiver;
 use dispatch::{Dispatch, SessionId};
 use exchange::Exchange;
@@ -30,7 +30,7 @@ use request::Budget;
 use rustix::fs::Access;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use std::path::PathBuf;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::Instant;
@@ -54,6 +54,7 @@ pub struct Server {
     /// Signals that an input has left its host, and has made room there.
     on_departure: Condvar,
     claims: Claims,
+    has_ended_commits: AtomicBool,
     traffic: Arc<Traffic>,
     advice: Mutex<Advice>,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -70,7 +71,7 @@ pub struct HostFiles {
     session: SessionId,
     base_sent: Arc<AtomicU64>,
     channel: Arc<Channel>,
-    has_lease: Arc<dyn Fn() -> bool + Send + Sync>,
+    has_lease: HasLease,
 }
 
 impl Server {
@@ -108,6 +109,7 @@ impl Server {
             dispatch: Mutex::new(Dispatch::new(other_hosts, base_size, Instant::now())),
             on_departure: Condvar::new(),
             claims: Claims::default(),
+            has_ended_commits: AtomicBool::new(false),
             traffic: Arc::default(),
             advice: Mutex::new(Advice::new(report)),
             threads: Mutex::default(),
@@ -133,12 +135,23 @@ impl Server {
             channel,
             has_lease: Arc::new(has_lease),
         };
+        self.claims.connect(session, Arc::clone(&files.has_lease));
         (files, packets)
     }
 
     /// Notes that no worker could be started on `host`, so that no input waits for its room.
     pub fn on_refusal(&self, host: &str) {
         lock(&self.dispatch).on_answer(host);
+    }
+
+    /// Commits no further output, because the hosts are about to terminate their commands. An input's stdout may not
+    /// arrive any more, and no later call would print it once the output is up to date.
+    pub fn end_commits(&self) {
+        self.has_ended_commits.store(true, Ordering::Relaxed);
+    }
+
+    fn may_commit(&self) -> bool {
+        !self.has_ended_commits.load(Ordering::Relaxed)
     }
 
     pub fn counts(&self) -> ByteCounts {
@@ -215,6 +228,7 @@ impl HostFiles {
     /// Ends the session's transfers. No further output is committed.
     pub fn close(&self) {
         self.channel.close();
+        self.server.claims.disconnect(self.session);
         lock(&self.server.dispatch).disconnect(self.session, Instant::now());
     }
 }

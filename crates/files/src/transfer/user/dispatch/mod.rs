@@ -148,10 +148,6 @@ impl Dispatch {
         }
     }
 
-    pub(super) fn is_connected(&self, session: SessionId) -> bool {
-        self.hosts.contains_key(&session)
-    }
-
     pub(super) fn on_answer(&mut self, host: &str) {
         self.answered.insert(host.to_owned());
     }

@@ -20,6 +20,9 @@ const MIN_GAIN: f64 = 2.0;
 /// For how long after the time of a handover a host is expected to ask for the input.
 const EXPECTATION_TIME: Duration = Duration::from_secs(3);
 
+/// A host reports twice a second. One that has not for this long and three round trips may be dead, and gets no input.
+const MAX_STATUS_AGE: Duration = Duration::from_secs(5);
+
 impl Dispatch {
     /// Notes the `speed` of a session's link, and returns the positions of the inputs that its host should give up.
     pub(crate) fn inputs_to_move(
@@ -67,7 +70,7 @@ impl Dispatch {
         let takers: Vec<_> = self
             .hosts
             .iter()
-            .filter(|(id, host)| **id != session && host.is_dry(now))
+            .filter(|(id, host)| **id != session && host.is_dry(now) && host.is_predictable(now))
             .collect();
         let giver = self.hosts.get(&session).filter(|_| !takers.is_empty())?;
 
@@ -131,6 +134,17 @@ impl Host {
             && self
                 .wanting_since
                 .is_some_and(|since| now >= since + dry_time)
+    }
+
+    /// Whether anything shows when the host would start a further input: a recent status with a free slot or a run time.
+    fn is_predictable(&self, now: Instant) -> bool {
+        let Some((status, received_at)) = &self.status else {
+            return false;
+        };
+
+        let is_recent = now < *received_at + MAX_STATUS_AGE + self.speed.round_trip * 3;
+        let inputs = status.ages.len() + self.waiting().count() + self.expected.len();
+        is_recent && (inputs < status.slots || !status.run_time.is_zero())
     }
 
     /// Returns the inputs that have not started, and that the host keeps.

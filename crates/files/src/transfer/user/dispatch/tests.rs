@@ -231,3 +231,28 @@ fn a_returning_host_gets_a_minute_to_find_room_for_the_base_files() {
     rig.pass(61.0);
     assert!(matches!(rig.ask(second, 1, 1).1, Admission::NoBase { .. }));
 }
+
+#[test]
+fn a_host_whose_run_time_is_unknown_gets_inputs_only_for_its_free_slots() {
+    for (slots, moved) in [(1, &[][..]), (2, &[3])] {
+        let (mut rig, slow, fast) = giver_and_taker(2);
+        let just_started = HostStatus {
+            wanted: 2,
+            slots,
+            ages: vec![Duration::ZERO],
+            run_time: Duration::ZERO,
+            ..status(100 * MB)
+        };
+        rig.report(fast, just_started);
+
+        rig.pass(0.2);
+        assert_eq!(rig.moves(slow, 1e5), moved);
+    }
+}
+
+#[test]
+fn no_input_moves_to_a_silent_host() {
+    let (mut rig, slow, _) = giver_and_taker(2);
+    rig.pass(6.0);
+    assert!(rig.moves(slow, 1e5).is_empty());
+}
