@@ -68,15 +68,18 @@ pub fn check_room_for_threads(count: usize) -> Result<(), Fault> {
             .stack_size(STACK_BYTES)
             .spawn(move || release.recv())
     };
-    let started: io::Result<Vec<_>> = (0..count).map(start).collect();
-    drop(handle);
+    let mut threads = Vec::new();
+    let result: io::Result<()> = (0..count).map(start).try_for_each(|started| {
+        threads.push(started?);
+        Ok(())
+    });
 
-    let threads =
-        started.map_err(|error| Fault::new(Kind::Config, no_thread(&error).to_string()))?;
+    // The caller may go on after a failure too, and then needs the room.
+    drop(handle);
     for thread in threads {
         let _ = thread.join();
     }
-    Ok(())
+    result.map_err(|error| Fault::new(Kind::Config, no_thread(&error).to_string()))
 }
 
 /// Runs `work`, which may block indefinitely, on a new thread. Returns `None` on timeout. The

@@ -1,7 +1,7 @@
 //! The tutorial's worker: consumes tasks, has them run, and then acknowledges, retries or dead-letters them.
 //!
 //! This crate knows nothing of the command line, the subcommands or ssh. Start reading at `startup`, which takes a
-//! [`Config`] and runs the `event_loop`. The loop owns these components:
+//! [`Config`], checks the `thread_room`, and runs the `event_loop`. The loop owns these components:
 //!
 //! - [`core`] makes all decisions about tasks, without I/O.
 //! - `connection` consumes and acknowledges; `reconnect` reopens the connection.
@@ -36,6 +36,7 @@ mod reporter;
 mod role;
 mod simulator;
 mod startup;
+mod thread_room;
 mod watcher;
 
 pub use config::Config;
@@ -43,3 +44,4 @@ pub use host::{HostLimits, MinMemory, concurrency, max_load, min_memory};
 pub use monitoring::ListenAddress;
 pub use role::Role;
 pub use startup::Consumer;
+pub use thread_room::warn_of_few_threads;

@@ -6,6 +6,7 @@ use crate::event_loop::EventLoop;
 use crate::executor::Executor;
 use crate::inbox::{Incoming, Outbox};
 use crate::simulator::Simulator;
+use crate::thread_room;
 use crossbeam_channel::Receiver;
 use signal_hook::consts::{SIGCONT, SIGTSTP, SIGUSR1, SIGUSR2};
 use signal_hook::iterator::Signals;
@@ -14,8 +15,7 @@ use std::sync::Arc;
 use wq_base::job_control::on_suspend;
 use wq_base::output::Report;
 use wq_base::{
-    ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, check_room_for_threads,
-    interruptible, on_signal, spawn,
+    ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, interruptible, on_signal, spawn,
 };
 use wq_slots::sink::OutcomeSink;
 use wq_slots::{LogDir, OutputPlan, Slots, Suspension, TaskCommand};
@@ -110,31 +110,8 @@ fn start_executor(
         suspend_with_process(slots.suspension(), report)?;
     }
 
-    check_room_for_threads(threads_beyond_slots(config))?;
+    thread_room::check(config, report)?;
     Ok(Executor::Commands(slots))
-}
-
-/// Returns how many more threads and processes the worker needs to finish a task that fails. With fewer, it could wait
-/// for ever. One command is enough, because further commands can wait for the first to end.
-fn threads_beyond_slots(config: &Config) -> usize {
-    // A connection takes three threads, and a fourth thread uses it.
-    const CONNECTION: usize = 4;
-    const CONTROL_AND_COMMAND: usize = 4;
-
-    let further_connections = [
-        (config.records_history, 1),
-        (config.core.start_interval.is_some(), 1),
-        (config.core.exit.until_done.is_some(), 3),
-        // The tunnels to the user's machine count as one connection.
-        (config.role.is_on_host(), 1),
-    ];
-    let needed = further_connections
-        .iter()
-        .filter(|(is_needed, _)| *is_needed);
-
-    // Every worker consumes on one connection, and publishes on another.
-    let connections = 2 + needed.map(|(_, count)| count).sum::<usize>();
-    connections * CONNECTION + CONTROL_AND_COMMAND
 }
 
 /// Makes USR1 add a slot and USR2 remove one, as in xargs.

@@ -18,7 +18,7 @@ fn shell_with_user(offset: u32) -> Option<Shell> {
         return None;
     }
 
-    let id = 50_000 + std::process::id() % 5000 * 2 + offset;
+    let id = 50_000 + std::process::id() % 5000 * 3 + offset;
     let mut shell = Shell::new();
     shell.run(&format!(
         "cp $(which worker) .; chown {id} .; user='setpriv --reuid {id} --regid {id} --clear-groups'"
@@ -50,6 +50,17 @@ fn a_limit_on_the_size_of_files_is_an_error_like_a_full_disk() {
 $ (ulimit -f 100; worker run seq ::: 50000 2>&1 > out)
 error: cannot write to stdout: File too large…
 [exit 74]
+",
+    );
+}
+
+#[test]
+fn a_command_that_waits_at_the_limit_on_the_size_of_files_says_so_even_if_quiet() {
+    check(
+        "
+$ (ulimit -S -f 100; exec worker run --quiet head -c {} /dev/zero ::: 30M > /dev/null 2> log) &
+$ until grep -s blocked log; do sleep 0.1; done; prlimit --pid $! --fsize=unlimited && wait $!
+…File too large…the command is blocked until there is room
 ",
     );
 }
@@ -117,4 +128,25 @@ fn under_any_limit_on_processes_a_job_finishes_or_is_refused_with_advice() {
 
     assert_eq!(successes, 3);
     shell.run("$user ./worker jobs --delete-older-than 0 --yes");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_job_that_barely_fits_a_limit_on_processes_runs_with_a_warning() {
+    let Some(mut shell) = shell_with_user(2) else {
+        return;
+    };
+
+    replay(
+        &mut shell,
+        "
+$ $user prlimit --nproc=8 ./worker run --dry-run echo ::: a
+echo a
+$ job() { $user prlimit --nproc=$1 ./worker run --quiet -j 2 --backoff 1ms '[ $TASK_ATTEMPT = {} ]' ::: 2 2>&1; }
+$ job 34
+warning: the limit on processes leaves little room…
+$ job 74 > log && ! grep ulimit log
+$ $user ./worker jobs --delete-older-than 0 --yes
+",
+    );
 }

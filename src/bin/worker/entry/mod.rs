@@ -21,10 +21,7 @@ use std::path::PathBuf;
 use work_queue::{cli, new_task};
 use wq_amqp::connector::RetryFor;
 use wq_base::output::Report;
-use wq_base::{ExitCode, check_room_for_threads, inherited, interrupt_handle, keep_hangup_ignored};
-
-/// The number of threads that `worker run` needs to send its list. Its slots are checked when they start.
-const SENDER_THREADS: usize = 16;
+use wq_base::{ExitCode, inherited, interrupt_handle, keep_hangup_ignored};
 
 /// Acts as `new_task` if this process was started under that name, and returns its exit code. This way, `worker -S` has
 /// to copy only one executable to a remote host.
@@ -45,7 +42,6 @@ pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     }
 
     if let Some(WorkerCommand::Run(run)) = &args.subcommand {
-        check_room_for_threads(SENDER_THREADS)?;
         return run::run(run, &args.worker.common, report);
     }
     if let Some(action) = args.admin_action() {

@@ -33,7 +33,10 @@ use line::spellings;
 use session::{long_form, resume, start};
 use work_queue::cli::Common;
 use wq_base::output::Report;
-use wq_base::{ExitCode, Fault, Kind, keep_hangup_ignored, terms};
+use wq_base::{ExitCode, Fault, Kind, check_room_for_threads, keep_hangup_ignored, terms};
+
+/// The number of threads that `worker run` needs to send its list. Its slots are checked when they start.
+const SENDER_THREADS: usize = 16;
 
 /// Starts or resumes a job.
 pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
@@ -47,6 +50,10 @@ pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Resu
     }
 
     let request = &RunRequest::new(args);
+    if !request.is_dry_run {
+        check_room_for_threads(SENDER_THREADS)?;
+    }
+
     match request.form {
         Form::New => start::start(request, common, report),
         Form::Short => resume::resume(request, common, report),

@@ -94,6 +94,10 @@ impl WorkerArgs {
         self.command.pass_url
     }
 
+    pub fn slots(&self) -> usize {
+        self.work.concurrency.get().into()
+    }
+
     pub fn retries(&self) -> u32 {
         self.work.failures.retries
     }
