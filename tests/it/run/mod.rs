@@ -1,7 +1,9 @@
 //! `worker run` and `worker jobs`.
 
-mod command_line;
 /// How the command line is read, and what it refuses.
+mod command_line;
+
+/// What a later call says about an older job, and when it completes that job.
 mod second_call;
 
 /// `--joblog`.

@@ -1,6 +1,7 @@
 //! The second call says what has failed, and each line of advice leads somewhere.
 
-use crate::env::{Shell, replay};
+use crate::env::{self, LatencyProxy, Shell, replay};
+use std::time::Duration;
 
 /// `states` prints the states of all jobs, the oldest first. `follow` runs the last line that a command prints.
 const FUNCTIONS: &str = r#"
@@ -95,6 +96,90 @@ failed done failed done failed done failed done failed done failed done
 }
 
 #[test]
+fn the_file_of_another_command_completes_no_job() {
+    check(
+        r"
+$ copy a -q $TASK_QUEUE; worker run --output {}.bak 'echo no {} > {out}' ::: a; copy a; states
+failed done done
+$ echo real > a; worker run --resume $TASK_QUEUE; cat a.bak
+real
+",
+    );
+}
+
+#[test]
+fn a_file_from_before_a_job_does_not_complete_it() {
+    check(
+        r"
+$ renew() { worker run --retries 0 --output {}.out '[ ! -e down ] && cp -p {} {out}' ::: a; }
+$ touch a; renew; echo new > a; touch -d yesterday a down; renew
+[exit 1]
+$ mv a away; chmod +x a.out; renew; states
+done failed done
+## A new file counts even if its command gives it an old time.
+$ mv away a; rm down; renew; states
+done done done done
+",
+    );
+}
+
+#[test]
+fn a_new_directory_under_the_old_path_completes_no_job() {
+    check(
+        r"
+$ mkdir day; (cd day; copy a); mv day yesterday; mkdir day; (cd day; touch a; copy a); states
+failed done
+",
+    );
+}
+
+/// A busy machine can only add round trips, so the best of several tries counts.
+#[test]
+#[ignore = "real time"]
+fn older_jobs_are_completed_together() {
+    let is_quick = |each_way_ms| {
+        let proxy = LatencyProxy::to(env::shared(), Duration::from_millis(each_way_ms));
+        let mut shell = Shell::new();
+        shell.run(&format!("AMQP_URL={}{FUNCTIONS}", proxy.url));
+        shell.run("for _ in 1 2 3 4 5; do copy a & done; wait; touch a b");
+
+        let [usual, completing] = ["copy b", "copy a"].map(|line| {
+            let before = proxy.round_trips();
+            shell.run(line);
+            proxy.round_trips() - before
+        });
+        replay(&mut shell, "$ states\ndone done done done done done done");
+        shell.delete_jobs();
+        completing < usual + 60
+    };
+    assert!([20, 50, 50].into_iter().any(is_quick));
+}
+
+#[test]
+fn a_name_means_the_new_job_before_its_first_input_and_after_an_empty_list() {
+    check(
+        r"
+$ named() { worker run -q $TASK_QUEUE --output {}.out touch {out}; }; echo a | named
+$ { until [ -e go ]; do sleep 0.1; done; echo b; } | named &
+$ until states | grep -q running; do sleep 0.1; done; touch go; wait $! && ls b.out
+b.out
+$ true | named 2>&1 && worker wait --job $TASK_QUEUE
+note: the list is empty…
+",
+    );
+}
+
+#[test]
+fn a_pause_ends_with_the_finished_job_that_a_line_replaces() {
+    check(
+        r"
+$ touch a b; copy a -q $TASK_QUEUE && worker pause && copy b -q $TASK_QUEUE && ls b.bak
+b.bak
+",
+    );
+}
+
+#[test]
 fn a_corrected_row_completes_the_job_in_which_it_failed() {
     check(
         r"
@@ -122,6 +207,11 @@ $ (size 100; size 100; size 200; size 200 --force; size 200) | xargs
 0 0 1 0 0
 $ (size v1/m --force; mkdir -p v1/m v2/m; size ./v1/m/; size $(pwd -P)/v1/m; size v2/m) | xargs
 0 0 0 1
+$ ln -s v1 link; (cd link; size m; size $PWD/m; size $PWD/m --force; size m; size $PWD/n) | xargs
+0 0 0 0 1
+## A stamp with the whole path through a link, as release 1.0.0 wrote it, still matches.
+$ (cd v1; size $OLDPWD/later/m --force; ln -s v1 ../later; size $OLDPWD/later/m) | xargs
+0 0
 ",
     );
 }
@@ -134,6 +224,8 @@ $ echo '{"name":"ann"}' > list; worker run echo cards/{name} < list 2>&1
 warning: `{name}` is a placeholder only with --fields…
 $ (worker run -I {} echo {name} < list; worker run 'echo {} | grep -v {name}' < list; worker run echo {other} < list) 2>&1 | grep -e --fields
 [exit 1]
+$ worker run --quiet true {name} < list 2>&1 | wc -c
+0
 $ worker run echo ::: a --dry-run 2>&1
 warning: …options of `worker run` go before the command…
 $ for words in retry failed list 'broker start'; do worker $words; done 2>&1 | grep tip

@@ -56,6 +56,13 @@ impl Conclusion<'_> {
             return ending.code;
         }
 
+        if matches!(facts.origin, Origin::Replacement)
+            && facts.stop.has_sent_nothing
+            && self.job.record.has_succeeded()
+        {
+            note_empty_list(report);
+        }
+
         if let Some(fault) = ending.write_error {
             self.errors.insert(0, fault.into());
         }
@@ -67,16 +74,19 @@ impl Conclusion<'_> {
         let summary = self.summary(ending.figures, own_totals, facts);
         self.print(&summary, ending.code, report);
 
-        // An error is ignored, because it only leaves the older jobs as they were.
         let has_files_here = summary.observed.missing.remarks().next().is_none();
-        if let Some(config) = self
-            .config
-            .as_ref()
-            .filter(|_| has_sound_results && has_files_here)
-        {
-            let _ = older_jobs::complete(&self.job, &config.connector.without_retries(), report);
+        if has_sound_results && has_files_here {
+            self.complete_older_jobs(report);
         }
         ending.code
+    }
+
+    /// An error is ignored, because it only leaves the older jobs as they were.
+    fn complete_older_jobs(&self, report: &Report) {
+        if let (Some(config), Some(files)) = (&self.config, self.sink.take_made_files()) {
+            let connector = config.connector.without_retries();
+            let _ = older_jobs::complete(&self.job, &files, &connector, report);
+        }
     }
 
     /// Deletes the queues of a new job in which nothing has run. Saves the record of any other job, and of one whose
@@ -225,7 +235,7 @@ impl Conclusion<'_> {
                     "the run was stopped before it had read any input"
                 ));
             }
-            None => report.note(&format!("the list is empty; {WORDS_TIP}")),
+            None => note_empty_list(report),
         }
     }
 
@@ -239,7 +249,7 @@ impl Conclusion<'_> {
             figures,
             totals: self.sink.totals(),
             earlier: self.sink.earlier(),
-            is_continued: !matches!(facts.origin, Origin::New),
+            is_continued: !matches!(facts.origin, Origin::New | Origin::Replacement),
             failures: self.sink.failures(),
             observed: self.sink.observed(),
             by_others: done.saturating_sub(own.inputs.done + own.added.done),
@@ -261,6 +271,10 @@ impl Conclusion<'_> {
             summary.print(code, self.config.as_ref(), report);
         }
     }
+}
+
+fn note_empty_list(report: &Report) {
+    report.note(&format!("the list is empty; {WORDS_TIP}"));
 }
 
 fn exit_code_of(error: &anyhow::Error) -> ExitCode {

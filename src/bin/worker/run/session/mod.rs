@@ -63,6 +63,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How a run has come by its job.
 pub enum Origin {
     New,
+    /// The job is new, and has taken the name of an older job.
+    Replacement,
     /// `--resume COMMAND` gives an existing job a new input list. `is_first_call` says that this form of `--resume` has
     /// not been used on the job before.
     Later {
@@ -109,6 +111,9 @@ impl<'a> Session<'a> {
     ) -> anyhow::Result<ExitCode> {
         crowding::remind(self.broker, report);
         let options = self.options()?;
+        if !options.worker.has_hosts() {
+            wq_consumer::warn_of_few_threads(options.worker.slots(), report);
+        }
 
         let joblog = self.open_joblog(&options, &origin, report)?;
         let digests = self.open_digests(feed.as_ref())?;
@@ -137,7 +142,7 @@ impl<'a> Session<'a> {
         report: &Report,
     ) -> Result<Option<JobLog>, Fault> {
         let mode = match origin {
-            Origin::New => LogMode::Overwrite,
+            Origin::New | Origin::Replacement => LogMode::Overwrite,
             Origin::Later { .. } | Origin::Resumed { .. } => LogMode::Continue,
         };
         JobLog::open(&self.job.record, &options.worker.command, mode, report)
@@ -162,7 +167,7 @@ impl<'a> Session<'a> {
         // The first `--resume COMMAND` on a job suggests that the user will repeat the line, which may overwrite its
         // output file. A new job has `keeps_ledger` only if it was started in that form.
         let is_first_call = match origin {
-            Origin::New => self.job.record.keeps_ledger,
+            Origin::New | Origin::Replacement => self.job.record.keeps_ledger,
             Origin::Later { is_first_call } => *is_first_call,
             Origin::Resumed { .. } => false,
         };
@@ -228,7 +233,7 @@ impl<'a> Session<'a> {
         };
 
         let sink_of_list = match origin {
-            Origin::New => None,
+            Origin::New | Origin::Replacement => None,
             Origin::Later { .. } | Origin::Resumed { .. } => Some(sink.clone()),
         };
         let review = feed.review();

@@ -15,10 +15,10 @@ use wq_base::{Fault, Kind};
 use wq_queue::control::stream::pause_state;
 use wq_queue::queues::QueueName;
 
-/// Whether the job of `line` is one that could replace the job `name`.
-pub fn is_repeat(name: &QueueName, line: &Record, broker: &Broker) -> Result<bool, Fault> {
+/// Returns the job `name`, if the job of `line` is one that could replace it.
+pub fn predecessor(name: &QueueName, line: &Record, broker: &Broker) -> Result<Option<Job>, Fault> {
     let job = broker.store.find(name)?;
-    Ok(job.is_some_and(|job| has_same_files(&job.record, line)))
+    Ok(job.filter(|job| has_same_files(&job.record, line)))
 }
 
 /// Deletes the job `name` if the job of `line` may replace it. Otherwise the name stays in use.
@@ -29,11 +29,7 @@ pub fn free_name(
     connector: &Connector,
     report: &Report,
 ) -> Result<(), Fault> {
-    let Some(shown) = broker
-        .store
-        .find(name)?
-        .filter(|job| has_same_files(&job.record, line))
-    else {
+    let Some(shown) = predecessor(name, line, broker)? else {
         return Ok(());
     };
     let Some(lock) = shown.lock()? else {
@@ -63,7 +59,9 @@ pub fn free_name(
     if has_workers {
         return Ok(());
     }
-    refuse_if_paused(name, broker, connector, report)?;
+    if job.record.end.is_none() {
+        refuse_if_paused(name, broker, connector, report)?;
+    }
 
     let read = |connection: &mut _| UnfinishedInputs::read(&job, connection);
     let Some(unfinished) = with_connection(connector, report, read)? else {

@@ -1,4 +1,7 @@
-//! Marks the older jobs of an `--output` line as done, once a later call has made all the files that they lacked.
+//! Marks the older jobs of an `--output` line as done, once a later call has found that their work is done.
+//!
+//! Only the same line, in the same directory, completes an older job, and only with files that were made after that job
+//! began. In doubt, the job stays open.
 
 use super::count_with_workers;
 use super::unfinished_inputs::UnfinishedInputs;
@@ -6,11 +9,12 @@ use crate::run::job::broker::with_connection;
 use crate::run::job::cleanup::prune::KEPT_JOBS;
 use crate::run::job::next_step::is_paused;
 use crate::run::job::outputs;
+use crate::run::job::progress::made_files::MadeFiles;
 use crate::run::job::record::transition::{Outcome, Transition};
 use crate::run::job::record::{End, Kinship, Record};
-use crate::run::job::store::Job;
+use crate::run::job::store::{Job, Lock};
 use crate::run::line::name::Name;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use wq_amqp::Connection;
 use wq_amqp::connector::Connector;
 use wq_base::output::Report;
@@ -19,124 +23,161 @@ use wq_ledger::matching::Digest;
 use wq_ledger::{Entry, Ledger};
 use wq_slots::sink::Ending;
 
-/// The inputs that have succeeded in a job, and their outputs.
+/// The inputs that have succeeded in a job, and when their outputs were made, in milliseconds since 1970.
 struct Made<'a> {
     record: &'a Record,
     /// Each input with its output, unless it owns none.
-    inputs: HashSet<(Digest, Option<Digest>)>,
-    outputs: HashSet<Digest>,
+    inputs: HashMap<(Digest, Option<Digest>), u64>,
+    outputs: HashMap<Digest, u64>,
+}
+
+/// An older job that has nothing left to make.
+struct Covered {
+    job: Job,
+    _lock: Lock,
+    edited_rows: HashSet<u64>,
+    /// What the user must be told about the job's completion.
+    note: Option<String>,
+}
+
+/// Returns the older jobs that a run of `job` may complete.
+pub fn candidates(job: &Job) -> Vec<Job> {
+    let mut older = job.store().jobs();
+    older.retain(|old| may_stand_in_for(&job.record, old));
+
+    // The limit bounds the cost for a line that has failed every night for a year.
+    older.truncate(KEPT_JOBS);
+    older
 }
 
 /// Completes the older jobs that have nothing left to make after `job`. The caller must hold the lock of `job`.
-pub fn complete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault> {
-    if job.record.output().is_none() {
-        return Ok(());
-    }
-
-    // The limit bounds the cost for a line that has failed every night for a year.
-    let mut older = job.store().jobs();
-    older.retain(|old| may_stand_in_for(&job.record, old));
-    older.truncate(KEPT_JOBS);
-    if older.is_empty() {
-        return Ok(());
-    }
-
-    let made = Made::by(job)?;
-    for old in older {
-        // A job whose files are damaged must not hold up the other jobs.
-        match complete_if_made(&old, &made, connector, report) {
-            Err(fault) if fault.is_transient() => return Err(fault),
-            Ok(()) | Err(_) => {}
-        }
-    }
-    Ok(())
-}
-
-/// Whether a success in the job `new` does the work that `old_job` has left undone for the same input.
-fn may_stand_in_for(new: &Record, old_job: &Job) -> bool {
-    let old = &old_job.record;
-    let is_open = old.end.is_none() && old.sent.is_some() && old.started_ms < new.started_ms;
-    if !is_open || !old.has_outputs_of(new) || !old.treats_inputs_like(new) {
-        return false;
-    }
-
-    // Without `--force`, the file of any command would be up to date if `old` were resumed.
-    let is_same_line = old.kinship(new) == Some(Kinship::SameLine);
-    if old.work().has(Name::Force) && !(is_same_line && new.work().has(Name::Force)) {
-        return false;
-    }
-
-    // A success must not outweigh a later failure. Those of an earlier list count only if `old` has corrected them.
-    let has_consulted_old = new.consults_others && is_same_line;
-    (new.queues.later_lists == 0 || has_consulted_old) && old_job.is_unchanged_since(new.started_ms)
-}
-
-fn complete_if_made(
-    shown: &Job,
-    made: &Made,
+pub fn complete(
+    job: &Job,
+    files: &MadeFiles,
     connector: &Connector,
     report: &Report,
 ) -> Result<(), Fault> {
-    let Some(_lock) = shown.try_lock()? else {
+    let made = Made::by(job, files)?;
+
+    // A job whose files are damaged must not hold up the other jobs.
+    let mut covered: Vec<Covered> = candidates(job)
+        .iter()
+        .filter_map(|old| lock_if_covered(old, &made).ok()?)
+        .collect();
+    if covered.is_empty() {
         return Ok(());
+    }
+
+    let mut finish_all = || {
+        with_connection(connector, report, |connection| {
+            connection.hide_latency();
+            let open = covered
+                .iter_mut()
+                .filter(|old| old.job.record.end.is_none());
+            connection.batch(open, finish);
+            Ok(())
+        })
     };
-    let Some(mut old) = shown
+    let result = connector
+        .options
+        .route
+        .within_channel_limit(&mut finish_all)
+        .unwrap_or_else(finish_all);
+
+    for note in covered.into_iter().filter_map(|old| old.note) {
+        report.note(&note);
+    }
+    result
+}
+
+/// Whether `old_job` is an open job of the same line and directory that has not run since the job `new` began.
+fn may_stand_in_for(new: &Record, old_job: &Job) -> bool {
+    let old = &old_job.record;
+    let is_open = old.end.is_none() && old.sent.is_some() && old.started_ms < new.started_ms;
+
+    is_open
+        && old.kinship(new) == Some(Kinship::SameLine)
+        && (new.work().has(Name::Force) || !old.work().has(Name::Force))
+        && old
+            .commands_place()
+            .is_same_directory(&new.commands_place())
+        && old_job.is_unchanged_since(new.started_ms)
+}
+
+fn lock_if_covered(shown: &Job, made: &Made) -> Result<Option<Covered>, Fault> {
+    let Some(lock) = shown.try_lock()? else {
+        return Ok(None);
+    };
+    let Some(job) = shown
         .reload()?
         .filter(|old| may_stand_in_for(made.record, old))
     else {
-        return Ok(());
+        return Ok(None);
     };
 
-    let ledger = old.read_ledger()?;
+    let ledger = job.read_ledger()?;
     let totals = ledger.totals();
     if totals.held_successes > 0 || totals.is_shared {
-        return Ok(());
+        return Ok(None);
     }
-    let Some(edited_rows) = made.cover(&old, &ledger)? else {
-        return Ok(());
-    };
 
-    with_connection(connector, report, |connection| {
-        finish(&mut old, &edited_rows, connection, report)
-    })
+    Ok(made.cover(&job, &ledger)?.map(|edited_rows| Covered {
+        job,
+        _lock: lock,
+        edited_rows,
+        note: None,
+    }))
 }
 
 impl<'a> Made<'a> {
-    fn by(job: &'a Job) -> Result<Self, Fault> {
+    fn by(job: &'a Job, files: &MadeFiles) -> Result<Self, Fault> {
         let ledger = job.read_ledger()?;
         let outputs = outputs::by_position(job)?;
-
-        let inputs: HashSet<_> = job.read_digests(|digests| {
-            let done = (1..)
-                .zip(digests)
-                .filter(|(position, _)| ledger.has_succeeded(*position));
-            done.map(|(position, input)| (input, outputs.get(&position).copied()))
-                .collect()
-        })?;
-        Ok(Self {
+        let mut made = Self {
             record: &job.record,
-            outputs: inputs.iter().filter_map(|(_, output)| *output).collect(),
-            inputs,
-        })
+            inputs: HashMap::new(),
+            outputs: HashMap::new(),
+        };
+
+        job.read_digests(|digests| {
+            for (position, input) in (1..).zip(digests) {
+                if ledger.has_succeeded(position) {
+                    made.add(
+                        input,
+                        outputs.get(&position).copied(),
+                        files.time_ms(position),
+                    );
+                }
+            }
+        })?;
+        Ok(made)
     }
 
-    /// Returns `None` unless each input of `old` has succeeded, here or according to its `ledger`. Otherwise returns the
+    fn add(&mut self, input: Digest, output: Option<Digest>, time_ms: u64) {
+        self.inputs.insert((input, output), time_ms);
+        if let Some(output) = output {
+            self.outputs.insert(output, time_ms);
+        }
+    }
+
+    /// Returns `None` unless each input of `old` has a new file, or a success in its `ledger`. Otherwise returns the
     /// positions of the rows of a CSV file that have succeeded only after an edit, as another input with the same output.
     fn cover(&self, old: &Job, ledger: &Ledger) -> Result<Option<HashSet<u64>>, Fault> {
         let sources = old.record.source.as_ref().zip(self.record.source.as_ref());
         let has_same_file = sources.is_some_and(|(old, new)| old.has_csv_file_of(new));
         let outputs = outputs::by_position(old)?;
+        let is_new = |time_ms: Option<&u64>| time_ms > Some(&old.record.started_ms);
 
         old.read_digests(|digests| {
             let mut edited_rows = HashSet::new();
             for position in 1..=ledger.last_input() {
                 let input = digests.next()?;
                 let output = outputs.get(&position).copied();
-                if ledger.has_succeeded(position) || self.inputs.contains(&(input, output)) {
+                if ledger.has_succeeded(position) || is_new(self.inputs.get(&(input, output))) {
                     continue;
                 }
 
-                if !has_same_file || !self.outputs.contains(&output?) {
+                if !has_same_file || !is_new(self.outputs.get(&output?)) {
                     return None;
                 }
                 edited_rows.insert(position);
@@ -146,14 +187,10 @@ impl<'a> Made<'a> {
     }
 }
 
-/// Records `job` as done, and removes its tasks. Does nothing if it has a worker, a pause, or a task from outside its
-/// list.
-fn finish(
-    job: &mut Job,
-    edited_rows: &HashSet<u64>,
-    connection: &mut Connection,
-    report: &Report,
-) -> Result<(), Fault> {
+/// Records the `old` job as done, and removes its tasks. Does nothing if it has a worker, a pause, or a task from
+/// outside its list.
+fn finish(connection: &mut Connection, old: &mut Covered) -> Result<(), Fault> {
+    let job = &mut old.job;
     let (has_workers, _) = count_with_workers(connection, &job.name)?;
     if has_workers || is_paused(job, connection) {
         return Ok(());
@@ -167,11 +204,11 @@ fn finish(
     // What looks like an edited row may be other work that has the same output.
     unfinished
         .bodies
-        .retain(|position, _| edited_rows.contains(position));
+        .retain(|position, _| old.edited_rows.contains(position));
     if !unfinished.bodies.is_empty() {
         let place = unfinished.write(job)?;
         let rows = counted(unfinished.bodies.len() as u64, "edited row");
-        report.note(&format!(
+        old.note = Some(format!(
             "job {} is done too; its version of {rows} is saved {place}",
             job.name
         ));
@@ -180,6 +217,11 @@ fn finish(
     // Unlike a purge, acknowledging spares a task that is sent meanwhile.
     let successes = record_successes(job)?;
     channel.ack_all(unfinished.tokens)?;
+
+    // Closing the channel shows that the acknowledgements have arrived.
+    if let Some(fault) = channel.close_reason() {
+        return Err(fault);
+    }
 
     job.advance(Transition::Concluded(Outcome {
         end: Some(End::Succeeded),

@@ -1,7 +1,7 @@
 //! Starts a new job.
 
 use super::feed::{Content, Feed, OpenList};
-use super::name_reuse::{free_name, is_repeat};
+use super::name_reuse::{free_name, predecessor};
 use super::review::{Changes, Repeats, Review};
 use super::signals::Signals;
 use super::{Origin, Session};
@@ -126,7 +126,7 @@ impl NewJob<'_> {
         self.record.joblog = joblog.map(joblog::checked).transpose()?;
 
         let broker = self.choose_broker(request, common, report)?;
-        self.spare_old_job_if_empty(&broker, report)?;
+        let origin = self.settle_name(&broker, report)?;
 
         let signals = Signals::install()?;
         let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
@@ -148,27 +148,32 @@ impl NewJob<'_> {
         let mut silent = report.for_thread(Verbosity::Quiet);
         let ((), code) = concurrently(
             || prune(&earlier, &self.record, &connector, &mut silent),
-            || session.run(Origin::New, Some(self.feed), report),
+            || session.run(origin, Some(self.feed), report),
         );
         code
     }
 
-    /// Gives up the job's name if the job would replace another job, but has no input. This may block on a pipe, so it
-    /// must precede the signal handlers.
-    fn spare_old_job_if_empty(&mut self, broker: &Broker, report: &Report) -> Result<(), Fault> {
+    /// Returns whether the job is to replace another job. Gives up the job's name if an empty list would replace a job
+    /// that is still needed. This may block on a pipe, so it must precede the signal handlers.
+    fn settle_name(&mut self, broker: &Broker, report: &Report) -> Result<Origin, Fault> {
         let Some(name) = self.name else {
-            return Ok(());
+            return Ok(Origin::New);
+        };
+        let Some(old) = predecessor(name, &self.record, broker)? else {
+            return Ok(Origin::New);
         };
 
+        // While the list is read ahead, the name means the old job. `worker wait` would take its end for the new job's.
+        let is_needed = old.record.end.is_none() || old.record.keeps_ledger;
         let no_outcomes = Ledger::new(Order::AsFinished);
-        if is_repeat(name, &self.record, broker)?
-            && self.feed.read_ahead(&no_outcomes, report)? == Content::Empty
-        {
-            self.name = None;
-            self.record.is_anonymous = true;
-            self.record.joblog = None;
+        if !is_needed || self.feed.read_ahead(&no_outcomes, report)? != Content::Empty {
+            return Ok(Origin::Replacement);
         }
-        Ok(())
+
+        self.name = None;
+        self.record.is_anonymous = true;
+        self.record.joblog = None;
+        Ok(Origin::New)
     }
 
     fn choose_broker(

@@ -238,7 +238,7 @@ impl MissingFiles {
     }
 }
 
-fn local_directory(job: &Job) -> PathBuf {
+pub(super) fn local_directory(job: &Job) -> PathBuf {
     let workdir = job.record.work().local_workdir().ok().flatten();
     job.record
         .list_directory()

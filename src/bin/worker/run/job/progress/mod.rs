@@ -5,11 +5,13 @@
 //!   of jobs with the same command line.
 //! - `added_workers` holds what the workers of `worker --job` record for the run.
 //! - `arrivals` checks that the output files of remote hosts are on this machine.
+//! - `made_files` notes when the output files were made.
 //! - `restarts` finds the inputs that were started again.
 
 pub mod added_workers;
 pub mod arrivals;
 pub mod figures;
+pub mod made_files;
 pub mod other_jobs;
 pub mod other_workers;
 pub mod restarts;

@@ -273,13 +273,6 @@ impl Record {
         }
     }
 
-    /// Whether both jobs have the same `--output` in the same real directory.
-    pub fn has_outputs_of(&self, other: &Self) -> bool {
-        self.output().is_some()
-            && self.output() == other.output()
-            && self.commands_place().latest() == other.commands_place().latest()
-    }
-
     /// Whether both jobs have the same `--workdir`, or neither has that option.
     fn has_same_workdir(&self, line: &Self) -> bool {
         match (&self.workdir_place(), &line.workdir_place()) {
@@ -290,7 +283,7 @@ impl Record {
     }
 
     /// Whether both jobs read their lists alike, as far as that is recorded, and pass the inputs to the command alike.
-    pub fn treats_inputs_like(&self, line: &Self) -> bool {
+    fn treats_inputs_like(&self, line: &Self) -> bool {
         let reads_alike = match (&self.source, &line.source) {
             (Some(own), Some(other)) => own.reading() == other.reading(),
             _ => true,

@@ -115,6 +115,17 @@ impl Place {
         }
     }
 
+    /// Whether both jobs are known to have last run in one directory, and not only under one path. The devices are not
+    /// compared, because their numbers can change at a reboot.
+    pub fn is_same_directory(&self, other: &Self) -> bool {
+        let Some((own, others)) = self.identity.zip(other.identity) else {
+            return false;
+        };
+        own.inode == others.inode
+            && own.created == others.created
+            && self.latest() == other.latest()
+    }
+
     fn has_moved_to(&self, call: &Self) -> bool {
         let is_gone = || self.latest().is_absolute() && !self.latest().exists();
         match (self.identity, call.identity) {

@@ -215,14 +215,12 @@ impl Facts {
     }
 
     fn deletion(&self) -> Option<Deletion> {
-        if !matches!(self.origin, Origin::New) {
-            None
-        } else if self.stop.cannot_start && self.is_untouched() {
-            Some(Deletion::Mistyped)
-        } else if self.stop.has_sent_nothing {
-            Some(Deletion::Empty)
-        } else {
-            None
+        match self.origin {
+            Origin::Later { .. } | Origin::Resumed { .. } => None,
+            _ if self.stop.cannot_start && self.is_untouched() => Some(Deletion::Mistyped),
+            // A script may go on to use the name, even on a day without inputs.
+            Origin::Replacement if self.end().is_some() => None,
+            _ => self.stop.has_sent_nothing.then_some(Deletion::Empty),
         }
     }
 

@@ -8,9 +8,11 @@ pub use state::SIGNAL_DELAY;
 
 use super::carry_over;
 use super::halting::{Halted, Halting};
+use super::older_jobs;
 use super::review::Review;
 use crate::run::job::listing;
 use crate::run::job::progress::arrivals::{Arrival, Arrivals};
+use crate::run::job::progress::made_files::MadeFiles;
 use crate::run::job::progress::other_workers::{Others, Successes};
 use crate::run::job::progress::restarts::Restarts;
 use crate::run::job::store::Job;
@@ -66,6 +68,7 @@ struct State {
     /// command (`--lines`, `--json-lines`), or if the file for tracking cannot be opened.
     restarts: Option<Restarts>,
     arrivals: Arrivals,
+    made_files: Option<MadeFiles>,
     halting: Halting,
     /// The counts of the input list that `--resume COMMAND` has given an existing job. `None` in any other run.
     later: Option<Later>,
@@ -109,6 +112,15 @@ fn open_restarts(job: &Job, options: &CallOptions) -> Option<Restarts> {
     Restarts::open(job)
 }
 
+/// Starts noting when the `--output` files were made, if they may complete an older job.
+fn watch_made_files(job: &Job, options: &CallOptions) -> Option<MadeFiles> {
+    let template = options.worker.command.output()?;
+    if older_jobs::candidates(job).is_empty() {
+        return None;
+    }
+    Some(MadeFiles::new(job, template))
+}
+
 /// Returns which `--output` files the workers must report, so that the sink can check that they are visible here.
 fn wanted_files(options: &CallOptions) -> WantedFiles {
     let has_output = options.worker.command.output().is_some();
@@ -132,6 +144,7 @@ impl LedgerSink {
         let (ledger, journal) = job.open_ledger()?;
 
         let restarts = open_restarts(job, options);
+        let made_files = watch_made_files(job, options);
         let arrivals = Arrivals::resume(job, &ledger, report);
         let observed = Observed {
             before: ledger.totals(),
@@ -140,7 +153,7 @@ impl LedgerSink {
 
         let has_terminal = report.is_terminal() && !report.is_json();
         let settings = JobSettings {
-            wants_attempts: joblog.is_some(),
+            wants_attempts: joblog.is_some() || made_files.is_some(),
             wants_starts: restarts.is_some(),
             wanted_files: wanted_files(options),
             ..options.run.settings(job.record.batches(), has_terminal)
@@ -158,6 +171,7 @@ impl LedgerSink {
             observed,
             restarts,
             arrivals,
+            made_files,
             halting: Halting::new(options.run.halt()),
             report: report.for_thread(Verbosity::Verbose),
             signal: signal.clone(),
@@ -317,6 +331,11 @@ impl LedgerSink {
             missing: state.arrivals.missing.clone(),
             ..state.observed.clone()
         }
+    }
+
+    /// Returns when the `--output` files were made, or `None` if they can complete no older job.
+    pub fn take_made_files(&self) -> Option<MadeFiles> {
+        self.state().made_files.take()
     }
 
     pub fn totals(&self) -> Totals {

@@ -75,6 +75,9 @@ impl State {
         let entry = self.print_or_hold(step, position, outcome, output);
         self.store(&entry, position, outcome, output)?;
         self.count(position, outcome);
+        if let Some(files) = &mut self.made_files {
+            files.on_outcome(position, outcome);
+        }
 
         self.print_due()?;
         self.print_due_lines();
