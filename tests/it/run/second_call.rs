@@ -124,6 +124,21 @@ done done done done
 }
 
 #[test]
+fn files_with_the_times_of_their_inputs_complete_a_job_over_two_calls() {
+    let directory = tempfile::tempdir().unwrap();
+    if directory.path().metadata().unwrap().created().is_err() {
+        return env::tell("left out on this machine: its disk records no times of creation");
+    }
+
+    check(
+        r"
+$ for file in a b c; do touch -d yesterday $file; worker run --retries 0 --output {}.out cp -p {} {out} ::: a b c; done; states
+done done done
+",
+    );
+}
+
+#[test]
 fn a_new_directory_under_the_old_path_completes_no_job() {
     check(
         r"

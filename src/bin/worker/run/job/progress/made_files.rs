@@ -52,9 +52,8 @@ impl MadeFiles {
         let path = self.directory.join(self.template.path(&attempt.body).ok()?);
         let file = path.symlink_metadata().ok()?;
 
-        // Touching an old file renews one of its times, and restoring it from a backup renews the other.
-        let modified = file.modified().ok()?;
-        let earliest = file.created().unwrap_or(modified).min(modified);
-        earliest.duration_since(UNIX_EPOCH).ok().map(milliseconds)
+        // The time of modification says less: `touch` renews it, and `cp -p` takes it from the input.
+        let made = file.created().or_else(|_| file.modified()).ok()?;
+        made.duration_since(UNIX_EPOCH).ok().map(milliseconds)
     }
 }
