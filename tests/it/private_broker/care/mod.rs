@@ -56,6 +56,8 @@ fn a_run_restarts_its_broker_unless_that_was_stopped_or_keeps_failing() {
     release(&owner, "a");
     wait_for_task(&owner, "b");
 
+    // The worker may reconnect while the restart still holds the lock. The newcomer would then wait for that lock.
+    drop(hold_command_lock(&owner));
     owner.signal_broker(Signal::STOP);
     let mut newcomer = owner.start("jobs");
     newcomer.message("the private broker does not respond; waiting");
