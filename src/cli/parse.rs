@@ -14,6 +14,11 @@ use wq_base::{escape, redact, stdio};
 /// The hyphen, and the dashes that web pages replace it with.
 const DASHES: [char; 4] = ['-', '\u{2013}', '\u{2014}', '\u{2212}'];
 
+/// Options that other AMQP clients have, and what to do instead.
+const ROUTING_OPTIONS: [&str; 2] = ["--exchange", "--routing-key"];
+const ROUTING_TIP: &str = "name a queue with -q, and bind it with RabbitMQ's own tools; commands then get \
+    TASK_ROUTING_KEY. See \"An application's queue\" in the manual (docs/reference/application-queue.md)";
+
 /// Returns the parsed options, and a note if an option is probably a mistake. Exits the process after
 /// printing help or a usage error.
 pub(super) fn parse<P: CommandLine>(arguments: &[OsString]) -> (P, Option<String>) {
@@ -120,6 +125,12 @@ fn misplaced_option(matches: &ArgMatches, command: &Command) -> Option<String> {
 /// about an unexpected word.
 fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[OsString]) -> Error {
     error.insert(ContextKind::Usage, ContextValue::None);
+
+    let invalid_option = context_text(&error, ContextKind::InvalidArg);
+    if invalid_option.is_some_and(|option| ROUTING_OPTIONS.contains(&option)) {
+        error.remove(ContextKind::SuggestedArg);
+        return with_tip(error, Some(ROUTING_TIP.to_owned()));
+    }
 
     // Only an error about an unexpected word gets other advice. `word_context` is where clap stores that word.
     let runs_commands = command.get_positionals().any(Arg::is_last_set);

@@ -4,7 +4,7 @@ use crate::delivery::{Ack, AckMode, AckToken, Delivery, coalesce_acks};
 use crate::errors::explain;
 use crate::kill_switch::{Guard, KillSwitch};
 use crate::name::check_name;
-use crate::{BACKGROUND_RPC_TIMEOUT, CLOSE_TIMEOUT, Properties, RPC_TIMEOUT};
+use crate::{BACKGROUND_RPC_TIMEOUT, CLOSE_TIMEOUT, Properties, RPC_TIMEOUT, origin};
 use amiquip::Publish;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -36,6 +36,7 @@ pub struct Channel {
     pub(super) is_background: bool,
     /// Whether dropping the channel returns before the broker has closed it.
     pub(super) closes_in_background: bool,
+    records_origins: bool,
 }
 
 impl Channel {
@@ -48,7 +49,13 @@ impl Channel {
             ack_mode: Cell::new(AckMode::Manual),
             is_background: false,
             closes_in_background: false,
+            records_origins: false,
         }
+    }
+
+    /// Makes the channel record the [`origin::Origin`] of each delivery in its headers.
+    pub fn record_origins(&mut self) {
+        self.records_origins = true;
     }
 
     /// Marks the channel as used for background work, so that its requests get a long timeout and ignore the user's
@@ -77,10 +84,16 @@ impl Channel {
     /// Converts amiquip's delivery to this crate's type. With manual acknowledgement, the channel also remembers the
     /// delivery until it is acknowledged or requeued.
     pub(super) fn track_delivery(&self, mut delivery: amiquip::Delivery) -> Delivery {
+        let mut properties = Properties::new(std::mem::take(&mut delivery.properties));
+        if self.records_origins {
+            properties =
+                origin::record_delivery(properties, &delivery.exchange, &delivery.routing_key);
+        }
+
         let tag = delivery.delivery_tag();
         let received = Delivery {
             body: std::mem::take(&mut delivery.body),
-            properties: Properties::new(std::mem::take(&mut delivery.properties)),
+            properties,
             exchange: std::mem::take(&mut delivery.exchange),
             redelivered: delivery.redelivered,
             token: AckToken {

@@ -36,6 +36,7 @@ pub mod login;
 mod name;
 mod open;
 mod optional;
+pub mod origin;
 mod pipelining;
 mod properties;
 mod queue;

@@ -57,7 +57,8 @@ impl<'a> QueueConnection<'a> {
 
     /// Opens a channel and declares the queue.
     pub(crate) fn open_channel(&mut self) -> Result<(Channel, KnownQueue), Fault> {
-        let (channel, known) = self.queue.open(self.connection)?;
+        let (mut channel, known) = self.queue.open(self.connection)?;
+        channel.record_origins();
         self.queue_type = known.queue_type.or(self.queue_type);
         Ok((channel, known))
     }

@@ -93,7 +93,14 @@ impl Environment {
 /// worker, which has them set if it was itself started by a task.
 pub fn is_task_variable(name: &str) -> bool {
     name.starts_with(HEADER_PREFIX)
-        || ["TASK_ID", "TASK_QUEUE", "WORKER_SLOT"].contains(&name)
+        || [
+            "TASK_ID",
+            "TASK_QUEUE",
+            "TASK_EXCHANGE",
+            "TASK_ROUTING_KEY",
+            "WORKER_SLOT",
+        ]
+        .contains(&name)
         || NUMBERS.iter().any(|(variable, _)| *variable == name)
         || TRACE_CONTEXT.iter().any(|(_, variable)| *variable == name)
 }
@@ -124,6 +131,10 @@ fn job_variables(job: &DeliveredTask) -> Vec<CString> {
     let mut all = vec![variable("TASK_ID", job.task.id())];
     for (name, value) in NUMBERS {
         all.extend(value(job).map(|number| variable(name, number.to_string())));
+    }
+    if let Some(origin) = job.task.origin() {
+        all.push(variable("TASK_EXCHANGE", origin.exchange));
+        all.push(variable("TASK_ROUTING_KEY", origin.routing_key));
     }
 
     // If the names of several headers map to the same variable name, the last header wins.

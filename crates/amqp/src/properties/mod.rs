@@ -83,7 +83,11 @@ impl Properties {
 
     /// Returns the value of the header `name` as text, if the value is a string, number or boolean.
     pub fn header(&self, name: &str) -> Option<String> {
-        self.0.headers().as_ref()?.get(name).and_then(as_text)
+        self.raw_header(name).and_then(as_text)
+    }
+
+    pub(super) fn raw_header(&self, name: &str) -> Option<&AmqpValue> {
+        self.0.headers().as_ref()?.get(name)
     }
 
     /// Returns the name and text of each header whose value is a string, number or boolean.

@@ -4,6 +4,7 @@ use super::position::{MAX_POSITION_OF_ID, position_of_uuid};
 use bytes::Bytes;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use uuid::Uuid;
+use wq_amqp::origin::Origin;
 use wq_amqp::{Delivery, Properties};
 use wq_base::line;
 
@@ -93,6 +94,11 @@ impl Task {
         let id = Uuid::try_parse(self.id()).ok();
         let id_time = id.and_then(|id| self.id_time(id));
         UNIX_EPOCH.checked_add(id_time.unwrap_or(timestamp))
+    }
+
+    /// Returns the task's exchange and routing key, if it came through a named exchange.
+    pub fn origin(&self) -> Option<Origin> {
+        Origin::of(&self.properties)
     }
 
     /// Returns a copy of the task that has the given `properties`.

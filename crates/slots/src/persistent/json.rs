@@ -17,6 +17,10 @@ struct Request<'a> {
     body_base64: Option<String>,
     attempt: u64,
     headers: BTreeMap<&'a str, String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    exchange: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    routing_key: Option<&'a str>,
 }
 
 #[derive(Deserialize)]
@@ -42,6 +46,8 @@ pub(super) fn request(id: &str, task: &Task) -> serde_json::Result<Vec<u8>> {
         None => Some(BASE64_STANDARD.encode(&task.body)),
     };
     let headers = task.properties.headers();
+    let origin = task.origin();
+
     let mut line = serde_json::to_string(&Request {
         id,
         body,
@@ -50,6 +56,8 @@ pub(super) fn request(id: &str, task: &Task) -> serde_json::Result<Vec<u8>> {
         headers: headers
             .filter(|(name, _)| !headers::is_ours(name))
             .collect(),
+        exchange: origin.as_ref().map(|origin| origin.exchange.as_str()),
+        routing_key: origin.as_ref().map(|origin| origin.routing_key.as_str()),
     })?;
 
     // Escape Unicode's line separators. JSON allows them unescaped, but some programs would split the line there.

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use uuid::Builder;
+use wq_amqp::origin::Origin;
 use wq_base::milliseconds;
 use wq_queue::queues::Destination;
 use wq_queue::task::headers::{
@@ -50,9 +51,7 @@ pub(super) fn next(
             mark_failed_here(settings, with_failed_attempt(task)),
         ),
         // The broker has refused the full dead letter, so it is sent again without the headers about the failure.
-        Disposition::DeadLetter if settlement.is_reduced => {
-            (dead(), without_placement(fresh_copy(task)))
-        }
+        Disposition::DeadLetter if settlement.is_reduced => (dead(), reduced_dead_letter(task)),
         Disposition::DeadLetter => {
             let letter = dead_letter(settings, task, &settlement.report, now);
             let id = unique_id(settings, task, settlement.number, now);
@@ -185,8 +184,19 @@ pub(super) fn dead_letter(
     with_headers(without_placement(with_failed_attempt(task)), failure)
 }
 
-/// Builds a copy of `task` without a redelivery count. This plain copy is also the fallback for a dead letter whose
-/// failure details make its headers too large: all headers must fit into one AMQP frame of 128 KiB.
+/// Builds the fallback for a dead letter whose failure details make its headers too large.
+fn reduced_dead_letter(task: &Task) -> Task {
+    /// All headers must fit into one AMQP frame of 128 KiB, of which the frame itself takes 8 bytes.
+    const MAX_HEADER_LEN: usize = (128 << 10) - 8;
+
+    let mut letter = without_placement(fresh_copy(task));
+    if letter.properties.header_len() > MAX_HEADER_LEN {
+        letter.properties = Origin::remove_from(letter.properties);
+    }
+    letter
+}
+
+/// Builds a copy of `task` without a redelivery count.
 pub(super) fn fresh_copy(task: &Task) -> Task {
     let properties = task.properties.for_republish();
     task.with(properties.without_header(REDELIVERIES))

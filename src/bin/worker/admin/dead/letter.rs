@@ -3,8 +3,10 @@
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
 use std::time::{Duration, SystemTime};
+use wq_amqp::origin::{Origin, deaths};
 use wq_amqp::{AckToken, Delivery};
 use wq_base::output::{Fields, Report, insert_body};
+use wq_queue::queues::QueueName;
 use wq_queue::task::{Task, headers};
 
 /// How far a worker's clock may be ahead of ours for [`failed_since`] to still trust the failure times that it records.
@@ -15,13 +17,27 @@ pub(super) struct Letter {
     pub token: AckToken,
 }
 
-impl From<Delivery> for Letter {
-    fn from(delivery: Delivery) -> Self {
-        Self {
-            token: delivery.token,
-            task: delivery.into(),
+impl Letter {
+    /// Converts a delivery from the dead-letter queue of `work`. A letter that the broker has made gets the headers
+    /// with its exchange and routing key, which a worker's letter already has.
+    pub(super) fn new(delivery: Delivery, work: &QueueName) -> Self {
+        let token = delivery.token;
+        let mut task = Task::from(delivery);
+
+        if task.origin().is_none() {
+            if let Some(origin) = origin_before_death(&task, work) {
+                task.properties = origin.record_in(task.properties);
+            }
         }
+        Self { task, token }
     }
+}
+
+/// Returns how `task` had reached the queue that has dead-lettered it. Of several such queues, `work` comes first.
+fn origin_before_death(task: &Task, work: &QueueName) -> Option<Origin> {
+    let deaths = deaths(&task.properties);
+    let in_work_queue = deaths.iter().find(|death| death.queue == work.as_str());
+    in_work_queue.or(deaths.first())?.origin.clone()
 }
 
 /// Which dead letters a command applies to. A letter must match every list that is not empty.

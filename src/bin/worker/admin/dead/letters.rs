@@ -132,7 +132,8 @@ impl<'a> Letters<'a> {
 
         let mut selected = Vec::new();
         let mut to_requeue = Vec::new();
-        for letter in batch.into_iter().map(Letter::from) {
+        for delivery in batch {
+            let letter = Letter::new(delivery, self.scope.work);
             let is_selected = self.tally.record(&letter, &self.scope);
             let is_removed = is_selected && self.scope.purpose == Purpose::Remove;
             if !is_removed {

@@ -7,7 +7,7 @@ use super::session::Session;
 use crate::admin::config::Config;
 use crate::admin::status::terminal_size;
 use serde_json::json;
-use wq_base::output::{Report, without_middle};
+use wq_base::output::{Fields, Report, without_middle};
 use wq_base::stderr::visible_lines;
 use wq_base::{Fault, counted, escape};
 use wq_queue::task::{Task, headers};
@@ -29,9 +29,7 @@ pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Resu
             let recorded = copies.record(&task);
             if report.is_json() {
                 let mut fields = json!({ "id": task.id(), "repeated": recorded.is_repeat });
-                for name in headers::FAILURE_HEADERS {
-                    fields[name.replace('-', "_")] = json!(task.properties.header(name));
-                }
+                insert_headers(&mut fields, &task);
                 emit(report, "dead_letter", &task, fields);
             } else if !recorded.is_repeat {
                 entries.push((recorded.key, Entry::new(&task)));
@@ -47,6 +45,18 @@ pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Resu
 
     note_totals(config, letters.total(), report);
     letters.finish(report)
+}
+
+/// Adds the JSON fields that say why `task` has failed, and where it came from.
+fn insert_headers(fields: &mut Fields, task: &Task) {
+    for name in headers::FAILURE_HEADERS {
+        fields[name.replace('-', "_")] = json!(task.properties.header(name));
+    }
+
+    if let Some(origin) = task.origin() {
+        fields["task_exchange"] = json!(origin.exchange);
+        fields["task_routing_key"] = json!(origin.routing_key);
+    }
 }
 
 /// Prints `entries`, each of which comes with its key in `copies`, in as much detail as suits the output.
