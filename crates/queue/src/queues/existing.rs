@@ -11,12 +11,12 @@ use wq_base::refusal::Mismatch;
 use wq_base::{Fault, Kind};
 
 const TYPE: &str = "x-queue-type";
-const PRIORITY: &str = "x-max-priority";
-const OVERFLOW: &str = "x-overflow";
+pub(super) const PRIORITY: &str = "x-max-priority";
+pub(super) const OVERFLOW: &str = "x-overflow";
 
 /// The arguments with which the broker drops tasks, and those with which it does so unless it refuses new tasks.
-const EXPIRIES: [&str; 3] = ["x-expires", "x-message-ttl", "x-delivery-limit"];
-const LENGTH_LIMITS: [&str; 2] = ["x-max-length", "x-max-length-bytes"];
+pub(super) const EXPIRIES: [&str; 3] = ["x-expires", "x-message-ttl", "x-delivery-limit"];
+pub(super) const LENGTH_LIMITS: [&str; 2] = ["x-max-length", "x-max-length-bytes"];
 
 /// The remaining arguments that RabbitMQ compares before the type, or before one of the arguments above.
 const OTHER_NUMBERS: [&str; 5] = [
@@ -172,68 +172,4 @@ fn parse_argument(found: &Mismatch) -> Option<(&'static str, Argument)> {
     }
     let name = TEXTS.into_iter().find(is_named)?;
     Some((name, Argument::Text(found.current.clone())))
-}
-
-impl KnownQueue {
-    /// Whether the queue has priorities that the user's options do not mention.
-    pub(crate) fn has_own_priorities(&self) -> bool {
-        self.found_arguments.0.contains_key(PRIORITY)
-    }
-
-    /// Whether the queue refuses new tasks while it is full, instead of dropping its oldest tasks.
-    pub fn refuses_when_full(&self) -> bool {
-        let Some(Argument::Text(overflow)) = self.found_arguments.0.get(OVERFLOW) else {
-            return false;
-        };
-
-        // A quorum queue ignores `reject-publish-dlx`.
-        let is_quorum = self.queue_type == Some(QueueType::Quorum);
-        overflow == "reject-publish" || (overflow == "reject-publish-dlx" && !is_quorum)
-    }
-
-    /// Returns the number of waiting tasks beyond which the queue drops its oldest tasks, if that is known.
-    pub fn drops_beyond(&self) -> Option<u64> {
-        let Argument::Number(limit) = self.found_arguments.0.get("x-max-length")? else {
-            return None;
-        };
-        if self.refuses_when_full() || self.is_cut_off {
-            return None;
-        }
-        u64::try_from(*limit).ok()
-    }
-
-    /// Whether the broker deletes the queue once it has been unused for some time.
-    pub fn expires(&self) -> bool {
-        self.found_arguments.0.contains_key("x-expires")
-    }
-
-    /// Returns a warning that names the arguments with which the broker may drop tasks from the queue `work`.
-    pub fn loss_warning(&self, work: &WorkQueue) -> Option<String> {
-        let mut names = EXPIRIES.to_vec();
-        if !self.refuses_when_full() {
-            names.extend(LENGTH_LIMITS);
-        }
-
-        // A negative delivery limit turns that limit off.
-        names.retain(|name| {
-            matches!(
-                self.found_arguments.0.get(name),
-                Some(Argument::Number(0..))
-            )
-        });
-        let queue = &work.name;
-
-        if !names.is_empty() {
-            let names = names.join("` and `");
-            Some(format!(
-                "queue `{queue}` was declared with `{names}`, so the broker may drop tasks that it has confirmed"
-            ))
-        } else if self.is_cut_off {
-            Some(format!(
-                "cannot check the type and the limits of queue `{queue}`, because the broker cuts off long replies"
-            ))
-        } else {
-            None
-        }
-    }
 }

@@ -5,6 +5,7 @@ mod cancelled;
 mod declaration;
 mod destination;
 mod durability;
+mod effects;
 mod ensure;
 mod existing;
 mod hint;
