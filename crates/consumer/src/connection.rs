@@ -4,6 +4,7 @@
 use crate::core::{Ack, Counts, Input};
 use crossbeam_channel::Receiver;
 use std::cell::Cell;
+use std::thread;
 use std::time::Duration;
 use wq_amqp::{
     AckMode, AckToken, BrokerVersion, Channel, Connection, ConsumeOptions, ConsumerEvent,
@@ -11,12 +12,16 @@ use wq_amqp::{
 };
 use wq_base::{Fault, Kind, refusal};
 use wq_queue::queues::{
-    Declare, KnownQueue, QueueType, WorkQueue, consumer_timeout, inspect, verify_zeros,
+    Declare, KnownQueue, QueueType, WorkQueue, consumer_timeout, inspect, inspect_briefly,
+    verify_zeros,
 };
 
 /// The first RabbitMQ version in which a task that is requeued to a quorum queue keeps its position and does not count
 /// towards the delivery limit.
 const FIRST_WITH_FREE_REQUEUE: BrokerVersion = (4, 3);
+
+/// How long a quorum queue may still seem to exist after its deletion has cancelled its consumers.
+const DELETION_TIME: Duration = Duration::from_secs(1);
 
 /// An open connection to the work queue.
 pub(crate) struct QueueConnection<'a> {
@@ -29,6 +34,8 @@ pub(crate) struct QueueConnection<'a> {
     /// Whether the queue is known to have had a leader (the node that serves a quorum queue) when it was last counted.
     /// Any message or consumer count above zero proves this, since a queue without a leader reports only zeros.
     had_leader: Cell<bool>,
+    /// Whether the queue was missing when the current channel was opened. It then acts like an empty queue.
+    is_missing: bool,
 }
 
 impl<'a> QueueConnection<'a> {
@@ -43,6 +50,7 @@ impl<'a> QueueConnection<'a> {
             queue_type,
             retired: Vec::new(),
             had_leader: Cell::new(false),
+            is_missing: false,
         }
     }
 
@@ -60,7 +68,19 @@ impl<'a> QueueConnection<'a> {
         let (mut channel, known) = self.queue.open(self.connection)?;
         channel.record_origins();
         self.queue_type = known.queue_type.or(self.queue_type);
+        self.is_missing = false;
         Ok((channel, known))
+    }
+
+    /// Opens a channel without creating the queue, which is missing.
+    pub(crate) fn open_channel_without_queue(&mut self) -> Result<Channel, Fault> {
+        self.is_missing = true;
+        self.connection.channel()
+    }
+
+    pub(crate) fn has_queue(&mut self) -> Result<bool, Fault> {
+        let counts = inspect(self.connection, self.queue.name.as_str())?;
+        Ok(counts.is_some())
     }
 
     /// Builds the `Input::Opened` that tells the worker's state machine the properties of the declared queue.
@@ -86,6 +106,10 @@ impl<'a> QueueConnection<'a> {
         prefetch: Prefetch,
         ack: Ack,
     ) -> Result<Option<Subscription<'s, 'a>>, Fault> {
+        if self.is_missing {
+            return Ok(Some(self.without_consumer(channel)));
+        }
+
         let mut options = ConsumeOptions::new(prefetch);
         if ack == Ack::Auto {
             options.ack_mode = AckMode::Automatic;
@@ -189,6 +213,14 @@ impl Subscription<'_, '_> {
     /// Counts the tasks in `delay_queues`, and then in the work queue. Returns `None` if a queue is unavailable, so
     /// that its count cannot be trusted.
     pub(crate) fn count(&self, delay_queues: &[String]) -> Result<Option<Counts>, Fault> {
+        if self.owner.is_missing {
+            let found = inspect_briefly(self.owner.connection, self.owner.queue.name.as_str());
+            let may_be_back = !matches!(found, Ok(None));
+            if may_be_back {
+                return Ok(None);
+            }
+        }
+
         match self.try_count(delay_queues) {
             Err(fault) if fault.is_unavailable() => Ok(None),
             counts => counts.map(Some),
@@ -199,6 +231,15 @@ impl Subscription<'_, '_> {
         let mut delayed = 0_u32;
         for queue in delay_queues {
             delayed = delayed.saturating_add(self.count_delayed(queue)?);
+        }
+
+        if self.owner.is_missing {
+            return Ok(Counts {
+                ready: 0,
+                delayed,
+                consumers: 0,
+                includes_cancelled: false,
+            });
         }
 
         // The queue is counted on the consumer's own channel, so that the reply arrives after all earlier deliveries.
@@ -230,13 +271,26 @@ impl Subscription<'_, '_> {
         }
     }
 
+    pub(crate) fn has_queue(&mut self) -> Result<bool, Fault> {
+        self.owner.has_queue()
+    }
+
+    /// Waits until a deletion that may have cancelled the consumer is complete. A declaration that met the end of the
+    /// deletion would create the queue.
+    pub(crate) fn await_deletion(&mut self) -> Result<(), Fault> {
+        if self.owner.is_quorum() && self.has_queue()? {
+            thread::sleep(DELETION_TIME);
+        }
+        Ok(())
+    }
+
     /// Finds out why the broker cancelled the consumer.
     pub(crate) fn explain_cancellation(&mut self) -> Result<String, Fault> {
         let WorkQueue { name, declare, .. } = self.owner.queue;
         let reason = match (inspect(self.owner.connection, name.as_str())?, declare) {
-            (None, Declare::Yes) => "was deleted; declaring it again",
+            (None, Declare::Yes) => "was deleted",
             (None, Declare::No) => "was deleted; checking whether it exists again",
-            (Some(_), _) => "moved to another node; consuming again",
+            (Some(_), _) => "was replaced, or moved to another node; consuming again",
         };
 
         Ok(format!(

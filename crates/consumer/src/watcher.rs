@@ -87,6 +87,10 @@ impl Thread {
 }
 
 impl Caller for Thread {
+    fn accepts_deleted_queue(&self) -> bool {
+        !self.belongs_to_run
+    }
+
     fn warn(&self, text: &str) {
         self.outbox.warn(text.to_owned());
     }

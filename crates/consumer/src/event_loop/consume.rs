@@ -16,7 +16,7 @@ use wq_amqp::{Channel, Connection, ConsumerEvent, Delivery};
 use wq_base::{Backoff, Fault, concurrently};
 use wq_observer::observe::hold_time;
 use wq_observer::requests::Distance;
-use wq_queue::queues::Index;
+use wq_queue::queues::{Index, KnownQueue};
 use wq_slots::DeliveredTask;
 
 /// The maximum number of deliveries that the event loop handles in a row before it attends to anything else.
@@ -169,10 +169,21 @@ impl EventLoop<'_> {
     }
 
     fn open_channel(&mut self, connection: &mut QueueConnection) -> Result<Channel, Fault> {
+        if self.queue_has_other_owner() && !connection.has_queue()? {
+            self.start_awaiting_queue();
+            self.input(connection.opened(&KnownQueue::default()));
+            return connection.open_channel_without_queue();
+        }
+
         let (channel, known) = connection.open_channel()?;
         self.queue_type = connection.queue_type();
+        self.queue_missed_at = None;
 
-        if self.known_queue.is_none() {
+        let earlier_arguments = self
+            .known_queue
+            .as_ref()
+            .map(|earlier| &earlier.found_arguments);
+        if earlier_arguments != Some(&known.found_arguments) || known.was_created {
             self.describe_queue(&known);
         }
 
@@ -225,6 +236,7 @@ impl EventLoop<'_> {
             self.receive_deliveries(&mut subscription, MAX_DELIVERY_BATCH)?;
             self.drain_inbox();
             self.handle_control_timers();
+            self.check_awaited_queue(&mut subscription)?;
         }
     }
 
@@ -291,9 +303,13 @@ impl EventLoop<'_> {
             ConsumerEvent::Inbox(incoming) => self.receive(incoming),
             ConsumerEvent::Timeout => self.input(Input::Time),
             ConsumerEvent::Ended(fault) => return Err(fault),
-            ConsumerEvent::Cancelled => self.input(Input::ConsumerCancelled(
-                subscription.explain_cancellation()?,
-            )),
+            ConsumerEvent::Cancelled => {
+                if self.queue_has_other_owner() {
+                    subscription.await_deletion()?;
+                }
+                let reason = subscription.explain_cancellation()?;
+                self.input(Input::ConsumerCancelled(reason));
+            }
         }
         Ok(())
     }

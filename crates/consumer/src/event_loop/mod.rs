@@ -13,6 +13,7 @@
 
 mod actions;
 mod consume;
+mod deleted_queue;
 mod hosted;
 mod ledger;
 mod observe;
@@ -59,6 +60,8 @@ pub(crate) struct EventLoop<'a> {
     queue_type: Option<QueueType>,
     /// What the latest declaration has revealed about the work queue.
     known_queue: Option<KnownQueue>,
+    /// While the worker waits for its deleted queue: when it last looked for the queue.
+    queue_missed_at: Option<Instant>,
     publishing: Publishing,
     peers: Peers,
     rate_limiter: Option<RateLimiter>,
@@ -117,6 +120,7 @@ impl<'a> EventLoop<'a> {
             reconnector: Reconnector::new(connector.clone()),
             queue_type: queue.queue_type,
             known_queue: None,
+            queue_missed_at: None,
             publishing: Publishing::new(config, outbox.clone()),
             peers: Peers::new(
                 &config.core.worker_id,
@@ -273,6 +277,7 @@ impl<'a> EventLoop<'a> {
             self.fleet.wakes_at(),
             self.next_redraw(),
             self.next_renewal(),
+            self.next_queue_check(),
         ];
 
         let earliest = timers.into_iter().flatten().min();

@@ -131,7 +131,7 @@ impl EventLoop<'_> {
                 let broker = self.reconnector.address().unwrap_or_default();
                 if *is_first {
                     self.reporter.waiting(broker);
-                } else {
+                } else if outage.is_some() || !self.awaits_queue() {
                     self.reporter.reconnected(broker, outage);
                 }
             }
@@ -293,6 +293,14 @@ impl EventLoop<'_> {
         Ok(())
     }
 
+    /// Returns how many of the queue's consumers belong to this worker.
+    fn own_consumers(&self) -> usize {
+        if self.awaits_queue() {
+            return 0;
+        }
+        self.core.own_consumers(self.is_quorum())
+    }
+
     /// Builds the reply to a status request.
     pub(super) fn status(&mut self) -> WorkerStatus {
         // Pending events are counted first, so that a task that has just finished is not missing from the status.
@@ -321,7 +329,7 @@ impl EventLoop<'_> {
             pid: std::process::id(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             uptime_ms: milliseconds(statistics.started_at.elapsed()),
-            consumers: self.core.own_consumers(self.is_quorum()) as u64,
+            consumers: self.own_consumers() as u64,
             deliveries: counters.deliveries,
             dead: counters.dead_lettered,
             recent_done: recent.done,

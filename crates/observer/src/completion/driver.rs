@@ -19,6 +19,11 @@ use wq_queue::queues::{Auxiliary, QueueName};
 pub trait Caller {
     const AWAITS_US: AwaitsUs = |_| false;
 
+    /// Whether a deleted work queue counts as empty, instead of being an error.
+    fn accepts_deleted_queue(&self) -> bool {
+        false
+    }
+
     fn warn(&self, text: &str);
 
     /// Warns even under `--quiet`.
@@ -62,6 +67,9 @@ pub fn await_verdict<C: Caller>(
     };
     driver.observer.prepare_for_verdict();
     driver.observer.awaits_us = C::AWAITS_US;
+    if caller.accepts_deleted_queue() {
+        driver.observer.accept_deleted_queue();
+    }
 
     let mut wakes_at = Instant::now();
     loop {

@@ -42,6 +42,7 @@ pub(super) struct Counter {
     /// Tracks which of the dead-letter queues exist.
     dead_presence: Presence,
     has_counted: bool,
+    pub accepts_deleted_queue: bool,
 }
 
 impl Counter {
@@ -53,6 +54,7 @@ impl Counter {
             worker_lists: Presence::default(),
             dead_presence: Presence::default(),
             has_counted: false,
+            accepts_deleted_queue: false,
         }
     }
 
@@ -163,6 +165,7 @@ impl Counter {
         match work_counts {
             Ok(counts) => snapshot.work = counts,
             Err(fault) if fault.is_unavailable() => snapshot.work_fault = Some(fault),
+            Err(fault) if fault.kind == Kind::Queue && self.accepts_deleted_queue => {}
             Err(fault) => return Err(fault),
         }
 

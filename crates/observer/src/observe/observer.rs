@@ -106,6 +106,11 @@ impl Observer {
         self.counter.delays.allow_sweep();
     }
 
+    /// Lets a deleted work queue count as empty.
+    pub(crate) fn accept_deleted_queue(&mut self) {
+        self.counter.accepts_deleted_queue = true;
+    }
+
     /// Returns the client that queries the workers.
     pub fn client(&mut self) -> &mut Client {
         &mut self.client

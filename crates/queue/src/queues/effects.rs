@@ -2,10 +2,17 @@
 
 use super::existing::{EXPIRIES, LENGTH_LIMITS, OVERFLOW, PRIORITY};
 use super::queue_type::QueueType;
-use super::work_queue::{KnownQueue, WorkQueue};
+use super::work_queue::{Declare, KnownQueue, WorkQueue};
 use wq_amqp::Argument;
 
 impl KnownQueue {
+    /// Whether the queue has a type or arguments that the settings `work` do not give. If such a queue is deleted, only
+    /// its owner may create it again, because the broker would refuse the owner's declaration of our replacement.
+    pub fn has_other_owner(&self, work: &WorkQueue) -> bool {
+        let differs = self.has_unknown_arguments || !self.found_arguments.0.is_empty();
+        work.declare == Declare::Yes && differs
+    }
+
     /// Whether the queue has priorities that the user's options do not mention.
     pub(crate) fn has_own_priorities(&self) -> bool {
         self.found_arguments.0.contains_key(PRIORITY)

@@ -55,7 +55,7 @@ pub(super) fn adopt(
             None => break,
         }
     }
-    Ok(search.known)
+    Ok(search.finish())
 }
 
 #[derive(PartialEq, Eq)]
@@ -74,6 +74,20 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
+    /// Returns the findings. The type counts as a found argument unless the user's options give it.
+    fn finish(self) -> KnownQueue {
+        let mut known = self.known;
+        let implied_type = self.work.max_priority.map(|_| QueueType::Classic);
+        let own_type = self.work.queue_type.or(implied_type);
+
+        if let Some(actual) = known.queue_type {
+            if own_type != Some(actual) {
+                known.found_arguments = known.found_arguments.with_text(TYPE, actual.name());
+            }
+        }
+        known
+    }
+
     fn next_arguments(&mut self) -> QueueArguments {
         let queue_type = self.known.queue_type.unwrap_or(QueueType::Classic);
         self.tried_types.push(queue_type);

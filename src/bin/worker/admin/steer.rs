@@ -4,11 +4,12 @@ use super::config::Config;
 use super::recording::{REPLY_TIMEOUT, store_and_broadcast, unconfirmed, worker_name};
 use serde_json::{Value, json};
 use std::num::NonZeroU16;
+use wq_amqp::Connection;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, counted};
 use wq_observer::requests::{Client, MAX_TARGETS, Survey, Target, WorkerRequest, WorkerStatus};
 use wq_queue::control::stream::Change;
-use wq_queue::queues::{Auxiliary, inspect};
+use wq_queue::queues::{Auxiliary, inspect, inspect_briefly};
 
 /// A request to the workers of a queue. An empty `workers` list addresses all workers.
 #[derive(Clone, Debug)]
@@ -179,7 +180,7 @@ fn within_target_limit(targets: &[Target]) -> Result<Vec<Target>, Fault> {
 
 fn broadcast(config: &Config, request: &WorkerRequest, report: &Report) -> Result<Survey, Fault> {
     let survey = config.connect(report, |connection| {
-        config.existing_queue(&connection)?;
+        ensure_queue_or_workers(config, &connection)?;
         let client = Client::new(config.connector.clone(), config.queue.name.clone());
         client
             .with_connection(connection)
@@ -194,6 +195,19 @@ fn broadcast(config: &Config, request: &WorkerRequest, report: &Report) -> Resul
         return Err(Fault::new(Kind::NotAccepted, text));
     }
     Ok(survey)
+}
+
+/// Fails if the queue does not exist, unless workers are waiting for its owner to declare it again.
+fn ensure_queue_or_workers(config: &Config, connection: &Connection) -> Result<(), Fault> {
+    let has_workers = || {
+        let roster = inspect_briefly(connection, &Auxiliary::Roster.name(&config.queue.name));
+        matches!(roster, Ok(Some(counts)) if counts.consumers > 0)
+    };
+
+    match config.existing_queue(connection) {
+        Err(fault) if fault.kind == Kind::Queue && has_workers() => Ok(()),
+        found => found.map(drop),
+    }
 }
 
 /// Fails if a worker that `targets` addresses may not have received the request. Empty `targets` address all workers.

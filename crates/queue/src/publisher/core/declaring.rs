@@ -8,8 +8,8 @@ use super::throttle::Refusal;
 use crate::queues::{Declare, Destination, KnownQueue, NEW_QUEUE_SYNC_TIME, Stop, Thoroughness};
 use std::ops::Range;
 use std::time::Instant;
-use wq_base::Fault;
 use wq_base::refusal::{Mismatch, is_missing, names_queue};
+use wq_base::{Fault, Kind};
 
 impl<P: Content> Core<P> {
     /// Whether a passive declare of the work queue can be sent as part of opening the connection. This is so if the
@@ -71,6 +71,14 @@ impl<P: Content> Core<P> {
     /// requests to the broker. Each call reruns the whole declaring procedure against the stored replies. The first
     /// request that has no reply yet is queued for sending.
     pub(super) fn advance_declaration(&mut self, index: usize, now: Instant) {
+        let first_reply = self.routes[index].replies.first();
+        let is_missing =
+            matches!(first_reply, Some(Err(fault)) if self.is_work_queue_missing(fault));
+        if is_missing && self.has_other_owner(index) {
+            let text = self.config.work.describe_wait_for_owner();
+            return self.on_declare_failed(index, &Fault::new(Kind::Unavailable, text), now);
+        }
+
         let care = self.care;
         let config = &self.config;
         let route = &mut self.routes[index];
@@ -97,6 +105,11 @@ impl<P: Content> Core<P> {
         }
     }
 
+    /// Whether the queue of `self.routes[index]` is a work queue that this publisher must not create again.
+    pub(super) fn has_other_owner(&self, index: usize) -> bool {
+        index == WORK_ROUTE && self.work_queue.has_other_owner(&self.config.work)
+    }
+
     /// Handles the reply to the declare request `number`.
     pub(super) fn on_declare_reply(&mut self, number: u64, reply: Result<(), Fault>, now: Instant) {
         let is_requested =
@@ -111,6 +124,10 @@ impl<P: Content> Core<P> {
 
     /// Lets messages be published to `self.routes[index]`, whose queue is now known to exist.
     fn on_declared(&mut self, index: usize, queue: &KnownQueue, now: Instant) {
+        if index == WORK_ROUTE {
+            self.work_queue = queue.clone();
+        }
+
         let route = &mut self.routes[index];
         route.replies.clear();
         route.state = if queue.is_declared {

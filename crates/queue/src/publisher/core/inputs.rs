@@ -336,6 +336,12 @@ impl<P: Content> Core<P> {
     /// Marks the queue of `self.routes[index]` to be declared again, because a message that was returned with `reason`
     /// shows that the queue may have been deleted.
     fn prepare_redeclaration(&mut self, index: usize, reason: &str, now: Instant) {
+        let refusal = if self.has_other_owner(index) {
+            Refusal::Undeclared(self.config.work.describe_wait_for_owner())
+        } else {
+            Refusal::Unroutable(reason.to_owned())
+        };
+
         let route = &mut self.routes[index];
         let is_results_queue = matches!(route.actual, Destination::Results(_));
 
@@ -350,7 +356,6 @@ impl<P: Content> Core<P> {
 
         // A results queue gets no backoff: its next declaration shows whether the results are still wanted.
         if !is_results_queue {
-            let refusal = Refusal::Unroutable(reason.to_owned());
             route.throttle.on_refusal(refusal, now);
         }
     }

@@ -26,9 +26,9 @@ pub fn describe(refusal: &Refusal, name: &str, declare: Declare) -> String {
                 "the task is unroutable: there is no queue `{name}` ({reason}); check --queue, or \
                  omit --no-declare to create it"
             ),
-            Declare::Yes => format!(
-                "the task is unroutable: queue `{name}` was deleted ({reason}); declaring it again"
-            ),
+            Declare::Yes => {
+                format!("the task is unroutable: queue `{name}` was deleted ({reason})")
+            }
         },
         Refusal::Undeclared(cause) => cause.clone(),
     }
