@@ -2,6 +2,8 @@
 
 use super::cursor::Cursor;
 use super::letter::{Letter, Selection, failed_since};
+use super::other_queues::other_queue;
+use std::collections::BTreeMap;
 use std::time::SystemTime;
 use wq_amqp::{AckToken, Properties};
 use wq_base::output::Report;
@@ -15,6 +17,8 @@ use wq_queue::task::headers;
 pub(super) enum Purpose {
     Read,
     Remove,
+    /// Like `Remove`, but the letters of other work queues stay, unless they are selected by ID.
+    Replay,
 }
 
 /// Which dead letters a command applies to, and what it does with them.
@@ -35,6 +39,14 @@ impl Scope<'_> {
             .is_some_and(|began| failed_since(&letter.task, began))
     }
 
+    /// Returns the other work queue for which `letter` must be left, if any.
+    fn reserved_for(&self, letter: &Letter) -> Option<String> {
+        if self.purpose != Purpose::Replay || !self.selection.ids.is_empty() {
+            return None;
+        }
+        other_queue(&letter.task, self.work, self.queue)
+    }
+
     /// Whether `letter` came from another work queue. Several work queues may share one dead-letter queue.
     fn is_foreign(&self, letter: &Letter) -> bool {
         let origin = letter.task.properties.header(headers::QUEUE);
@@ -51,6 +63,8 @@ struct Tally {
     too_new: u32,
     /// The number of selected dead letters that came from a different work queue, which shares this dead-letter queue.
     foreign: u32,
+    /// The numbers of dead letters that match the selection, but are left for their own work queues.
+    left: BTreeMap<String, u32>,
 }
 
 impl Tally {
@@ -58,6 +72,10 @@ impl Tally {
     fn record(&mut self, letter: &Letter, scope: &Scope<'_>) -> bool {
         self.read += 1;
         if !scope.selection.matches(&letter.task) {
+            return false;
+        }
+        if let Some(queue) = scope.reserved_for(letter) {
+            *self.left.entry(queue).or_default() += 1;
             return false;
         }
         if scope.is_too_new(letter) {
@@ -109,6 +127,11 @@ impl<'a> Letters<'a> {
         self.tally.selected
     }
 
+    /// Returns how many letters were left for each other work queue.
+    pub(super) fn left(&self) -> &BTreeMap<String, u32> {
+        &self.tally.left
+    }
+
     /// Returns the properties of the next letter, whether or not it is selected.
     pub(super) fn peek(&self) -> Option<&Properties> {
         self.cursor.as_ref()?.peek()
@@ -135,7 +158,7 @@ impl<'a> Letters<'a> {
         for delivery in batch {
             let letter = Letter::new(delivery, self.scope.work);
             let is_selected = self.tally.record(&letter, &self.scope);
-            let is_removed = is_selected && self.scope.purpose == Purpose::Remove;
+            let is_removed = is_selected && self.scope.purpose != Purpose::Read;
             if !is_removed {
                 to_requeue.push(letter.token);
             }
@@ -204,7 +227,7 @@ impl<'a> Letters<'a> {
 
         let matching_letters = self.tally.selected + self.tally.too_new;
         match self.scope.selection.describe() {
-            Some(criteria) if matching_letters == 0 => {
+            Some(criteria) if matching_letters == 0 && self.tally.left.is_empty() => {
                 let text = format!("no dead letter in queue `{queue}` has {criteria}");
                 Err(Fault::new(Kind::Other, text))
             }

@@ -12,6 +12,7 @@ mod grouping;
 mod letter;
 mod letters;
 mod list;
+mod other_queues;
 pub mod overview;
 mod owner;
 mod pending;

@@ -2,6 +2,7 @@
 
 use super::letter::{Copies, Letter, Selection, emit};
 use super::letters::{Letters, Purpose};
+use super::other_queues::warn_of_left;
 use super::session::Session;
 use crate::admin::config::Config;
 use crossbeam_channel::Receiver;
@@ -34,7 +35,7 @@ const WINDOW: usize = 1000;
 /// A letter is acknowledged only after the work queue has confirmed its task.
 pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Result<(), Fault> {
     let session = Session::open(config, &config.dead_letters, report)?;
-    let letters = session.letters(selection, Purpose::Remove, report)?;
+    let letters = session.letters(selection, Purpose::Replay, report)?;
     if letters.total() == 0 {
         report.note(&format!("queue `{}` is empty", config.dead_letters));
         return letters.finish(report);
@@ -51,7 +52,7 @@ pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Re
     // A task that was sent but not confirmed may have reached the work queue, although its dead letter remains.
     let unfinished = core.take_unfinished().into_iter();
     let unconfirmed = unfinished.filter(|(_, _, sent)| *sent == Sent::Perhaps);
-    replay.finish(publish_result, unconfirmed.count() as u64)
+    replay.finish(selection, publish_result, unconfirmed.count() as u64)
 }
 
 fn publisher_config(work: WorkQueue) -> publishing::Config {
@@ -190,12 +191,18 @@ impl<'a> Replay<'a> {
 
     /// Acknowledges the replayed dead letters, requeues the others, and prints the totals.
     /// `unconfirmed` is the number of tasks that were sent but not confirmed.
-    fn finish(mut self, publish_result: Result<(), Fault>, unconfirmed: u64) -> Result<(), Fault> {
+    fn finish(
+        mut self,
+        selection: &Selection,
+        publish_result: Result<(), Fault>,
+        unconfirmed: u64,
+    ) -> Result<(), Fault> {
         let settle_result = self
             .acknowledge_finished()
             .and_then(|()| self.letters.requeue());
 
         self.note_totals();
+        warn_of_left(self.letters.left(), selection, self.config, self.report);
 
         // If settling failed, even the letters of confirmed tasks may still be in the dead-letter queue.
         let in_both_queues = if settle_result.is_err() {

@@ -125,8 +125,8 @@ impl<'a> Session<'a> {
         // Do not remove tasks that failed while this command waited for another reader. The cutoff time relies on the
         // workers' clocks, so it is set only after such a wait. Otherwise new failures are beyond the cursor's end.
         let failed_before = match purpose {
-            Purpose::Remove if has_waited => Some(self.began),
-            Purpose::Remove | Purpose::Read => None,
+            Purpose::Remove | Purpose::Replay if has_waited => Some(self.began),
+            Purpose::Remove | Purpose::Replay | Purpose::Read => None,
         };
 
         let scope = Scope {

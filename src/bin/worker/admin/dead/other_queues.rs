@@ -1,0 +1,64 @@
+//! Keeps a replay from moving the tasks of other work queues that share the dead-letter queue.
+
+use super::letter::Selection;
+use crate::admin::config::Config;
+use std::collections::BTreeMap;
+use wq_amqp::origin::deaths;
+use wq_base::output::Report;
+use wq_base::{counted, escape, quoted};
+use wq_queue::queues::{Auxiliary, QueueName};
+use wq_queue::task::{Task, headers};
+
+/// Returns the queue in which `letter` has failed, if the letter names only queues other than `work`. A letter in that
+/// queue's own dead-letter queue does not count, because naming that as `dead_letters` is a deliberate move.
+pub(super) fn other_queue(
+    letter: &Task,
+    work: &QueueName,
+    dead_letters: &QueueName,
+) -> Option<String> {
+    let properties = &letter.properties;
+    let mut queues = Vec::from_iter(properties.header(headers::QUEUE));
+    queues.extend(deaths(properties).into_iter().map(|death| death.queue));
+    queues.extend(properties.header("x-first-death-queue"));
+
+    // A worker that consumes the dead letters themselves records their queue.
+    queues.retain(|queue| queue != dead_letters.as_str());
+
+    let is_wanted = |queue: &String| {
+        queue == work.as_str() || Auxiliary::DeadLetters.name(queue) == dead_letters.as_str()
+    };
+    if queues.iter().any(is_wanted) {
+        return None;
+    }
+    queues.into_iter().next()
+}
+
+/// Prints how many dead letters were `left` for each other queue, and the line that replays them there.
+pub(super) fn warn_of_left(
+    left: &BTreeMap<String, u32>,
+    selection: &Selection,
+    config: &Config,
+    report: &Report,
+) {
+    let mut words = vec!["dead replay".to_owned()];
+    for host in &selection.hosts {
+        words.push(format!("--host={}", quoted(host.as_bytes())));
+    }
+    for code in &selection.exit_codes {
+        words.push(format!("--exit-code {code}"));
+    }
+    let subcommand = words.join(" ");
+
+    for (queue, count) in left {
+        let letters = counted((*count).into(), "dead letter");
+        let text = format!("left {letters} of queue `{}`", escape(queue.as_bytes()));
+
+        if let Ok(queue) = queue.parse::<QueueName>() {
+            report.warn_always(&format!("{text}; to replay there:"));
+            let hint = queue.dead_letter_hint(&config.dead_letters, &subcommand);
+            report.line_on_stderr(&format!("  {hint}"));
+        } else {
+            report.warn_always(&text);
+        }
+    }
+}
