@@ -219,6 +219,17 @@ impl Channel {
         self.request(|channel| channel.exchange_delete(name, false))
     }
 
+    /// Deletes the exchange `name`, unless something is bound to it. Returns whether the exchange is gone. If it is
+    /// not, the broker closes the channel.
+    pub fn delete_unbound_exchange(&self, name: &str) -> Result<bool, Fault> {
+        check_name(name)?;
+        match self.request(|channel| channel.exchange_delete(name, true)) {
+            Ok(()) => Ok(true),
+            Err(fault) if fault.reply().is_some_and(|reply| reply.code == 406) => Ok(false),
+            Err(fault) => Err(fault),
+        }
+    }
+
     /// Discards a queue's ready messages and returns their number.
     pub fn purge(&self, queue: &str) -> Result<u32, Fault> {
         check_name(queue)?;

@@ -19,13 +19,24 @@ pub fn exists(channel: &Channel, work: &QueueName) -> Result<bool, Fault> {
     )
 }
 
+/// What has the name of the stream's exchange.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Exchange {
+    /// A `fanout` exchange, which sets the flag and can carry pauses.
+    Own,
+    /// Another program's exchange with other properties, which workers take for a set flag.
+    Different,
+    /// A `direct` exchange that another program has bound to, so that the flag cannot be set.
+    Bound,
+}
+
 /// Sets the flag by which workers learn that the queue `work` has a stream of cancellations and pauses, so that
 /// [`exists`] returns `true`. The flag is the type of the exchange `QUEUE.cancelled`, which this function recreates as
-/// `fanout`.
-pub(super) fn announce(connection: &mut Connection, work: &QueueName) -> Result<(), Fault> {
+/// `fanout`, unless it is another program's.
+pub(super) fn announce(connection: &mut Connection, work: &QueueName) -> Result<Exchange, Fault> {
     let name = &Auxiliary::StreamExchange.name(work);
     if !has_other_kind(&connection.channel()?, name, ExchangeKind::Fanout)? {
-        return Ok(());
+        return Ok(Exchange::Own);
     }
 
     // Take a lock before replacing the exchange, so that two processes that both replace it do not delete each other's
@@ -34,16 +45,32 @@ pub(super) fn announce(connection: &mut Connection, work: &QueueName) -> Result<
     let lock_name = Auxiliary::StreamLock.name(work);
     let is_locked = lock(connection, &lock_name).is_ok();
 
-    // Loop, because a worker may recreate the exchange as `direct` between this deletion and the next declaration.
-    while has_other_kind(&connection.channel()?, name, ExchangeKind::Fanout)? {
-        connection.channel()?.delete_exchange(name)?;
-    }
+    let exchange = replace_own_exchange(connection, name)?;
 
     if is_locked {
         connection.channel()?.delete(&lock_name)?;
     }
 
-    Ok(())
+    Ok(exchange)
+}
+
+fn replace_own_exchange(connection: &mut Connection, name: &str) -> Result<Exchange, Fault> {
+    let mut obstacle = None;
+
+    // Loop, because a worker may recreate the exchange as `direct` between a deletion and the next declaration. And
+    // an obstacle may be the `fanout` exchange that a process without the lock has just declared.
+    while has_other_kind(&connection.channel()?, name, ExchangeKind::Fanout)? {
+        if let Some(exchange) = obstacle {
+            return Ok(exchange);
+        }
+
+        if has_other_kind(&connection.channel()?, name, ExchangeKind::Direct)? {
+            obstacle = Some(Exchange::Different);
+        } else if !connection.channel()?.delete_unbound_exchange(name)? {
+            obstacle = Some(Exchange::Bound);
+        }
+    }
+    Ok(Exchange::Own)
 }
 
 /// Declares the exchange `name` as `kind`, and returns whether it already exists with another kind. In

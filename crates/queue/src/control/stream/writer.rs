@@ -1,6 +1,6 @@
 //! Appends records to a queue's stream of cancellations and pauses.
 
-use super::flag;
+use super::flag::{self, Exchange};
 use super::record::{Change, StreamRecord};
 use crate::queues::{
     Auxiliary, NEW_QUEUE_SYNC_TIME, QueueName, declare_stream, inspect, make_durable,
@@ -51,8 +51,21 @@ fn try_append(
     let name = Auxiliary::Stream.name(work);
     let is_new = inspect(connection, &name)?.is_none();
     declare_stream(connection, Auxiliary::Stream, work)?;
+
     // Set the flag from which workers learn that the stream exists.
-    flag::announce(connection, work)?;
+    match flag::announce(connection, work)? {
+        Exchange::Own => {}
+        // A cancellation does not pass through the exchange.
+        Exchange::Different if !change.is_privileged() => {}
+        Exchange::Different | Exchange::Bound => {
+            let text = format!(
+                "this request needs the name `{work}.cancelled`, but another program uses an exchange of that name; \
+                 rename that exchange or the queue, or end the workers with `{}`",
+                work.hint("worker", "stop")
+            );
+            return Err(Fault::new(Kind::Queue, text));
+        }
+    }
 
     let exchange = prepare_exchange(connection, &name, &change)?;
 

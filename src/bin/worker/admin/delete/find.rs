@@ -64,7 +64,7 @@ impl Contents {
 pub(super) enum ExchangeOwnership {
     /// The exchange has the properties with which workers declare it.
     Own,
-    /// The exchange has other properties.
+    /// The exchange has other properties, or another program has bound to it.
     Foreign,
     Missing,
 }

@@ -7,6 +7,8 @@ use super::config::{Config, Consent};
 use find::{Contents, ExchangeOwnership, Found, exchange_ownership, find_queues};
 use guard::{Deletion, Guard};
 use serde_json::json;
+use std::thread;
+use std::time::{Duration, Instant};
 use wq_amqp::Connection;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, counted, escape};
@@ -165,6 +167,14 @@ fn delete_queues_and_exchanges(
     let (leading, bookkeeping) = split_off_trailing_bookkeeping(queues);
 
     delete_queues(&mut connection, guard, leading, consent, report)?;
+
+    // The stream's own binding would keep its exchange in use. The stream's line is printed with the bookkeeping.
+    let stream_name = Auxiliary::Stream.name(work);
+    let stream = bookkeeping.iter().find(|queue| queue.name == stream_name);
+    if let (Some(stream), Consent::Given) = (stream, consent) {
+        guard.delete(&mut connection, stream)?;
+    }
+
     delete_exchanges(&connection, work, consent, report)?;
     delete_queues(&mut connection, guard, bookkeeping, consent, report)?;
 
@@ -249,9 +259,9 @@ fn delete_exchanges(
     let exchanges = objects.filter(|object| object.object_type() == ObjectType::Exchange);
     let results = connection.batch(exchanges, |connection, exchange| {
         let name = exchange.name(work);
-        let ownership = exchange_ownership(connection, work, &name)?;
+        let mut ownership = exchange_ownership(connection, work, &name)?;
         if ownership == ExchangeOwnership::Own && consent == Consent::Given {
-            connection.channel()?.delete_exchange(&name)?;
+            ownership = delete_unless_bound(connection, &name)?;
         }
         Ok::<_, Fault>((name, ownership))
     });
@@ -270,4 +280,23 @@ fn delete_exchanges(
         }
     }
     Ok(())
+}
+
+/// Deletes the exchange `name`, unless a lasting binding shows that it is another program's.
+fn delete_unless_bound(
+    connection: &mut Connection,
+    name: &str,
+) -> Result<ExchangeOwnership, Fault> {
+    /// The broker removes a worker's binding shortly after that worker has disconnected.
+    const UNBIND_TIME: Duration = Duration::from_secs(2);
+    const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+    let deadline = Instant::now() + UNBIND_TIME + connection.round_trip() * 4;
+    while !connection.channel()?.delete_unbound_exchange(name)? {
+        if Instant::now() >= deadline {
+            return Ok(ExchangeOwnership::Foreign);
+        }
+        thread::sleep(POLL_INTERVAL);
+    }
+    Ok(ExchangeOwnership::Own)
 }
