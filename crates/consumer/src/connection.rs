@@ -86,7 +86,7 @@ impl<'a> QueueConnection<'a> {
     /// Builds the `Input::Opened` that tells the worker's state machine the properties of the declared queue.
     pub(crate) fn opened(&self, known: &KnownQueue) -> Input {
         Input::Opened {
-            has_unknown_arguments: known.has_unknown_arguments,
+            allows_prefetching: known.allows_prefetching(),
             requeue_is_free: self.is_quorum()
                 && self.connection.version() >= FIRST_WITH_FREE_REQUEUE,
         }

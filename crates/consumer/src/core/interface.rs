@@ -36,8 +36,8 @@ pub enum Input {
     LimitReached,
     /// The work queue was declared on a new channel. Precedes [`Input::Consuming`].
     Opened {
-        /// Whether the queue may have extra arguments, such as `x-single-active-consumer`.
-        has_unknown_arguments: bool,
+        /// Whether the queue's arguments allow prefetching by default.
+        allows_prefetching: bool,
         /// Whether a requeued task keeps its position in the queue and does not count as redelivered.
         requeue_is_free: bool,
     },

@@ -202,9 +202,9 @@ impl Worker {
             Input::Failed(fault) => self.fail(fault),
             Input::OutputLost(fault) => self.on_output_lost(fault),
             Input::Opened {
-                has_unknown_arguments,
+                allows_prefetching,
                 requeue_is_free,
-            } => self.on_opened(has_unknown_arguments, requeue_is_free),
+            } => self.on_opened(allows_prefetching, requeue_is_free),
             Input::Consuming => self.on_consuming(),
             Input::ConsumerWithheld => self.on_consumer_withheld(),
             Input::Delivery(job, token) => self.on_delivery(job, token),

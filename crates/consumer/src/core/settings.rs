@@ -52,7 +52,7 @@ pub enum PrefetchMode {
     Fixed,
     /// The count follows the measured run time and round-trip time (`--prefetch auto`).
     Auto,
-    /// Like `Auto`, except that the prefetch count stays fixed on a queue that may have a single active consumer.
+    /// Like `Auto`, except that the prefetch count stays fixed on a queue whose arguments call for that.
     AutoUnlessOrdered,
 }
 

@@ -1,6 +1,6 @@
 //! What the arguments of another program's queue mean for its tasks.
 
-use super::existing::{EXPIRIES, LENGTH_LIMITS, OVERFLOW, PRIORITY};
+use super::existing::{EXPIRIES, LENGTH_LIMITS, OVERFLOW, PRIORITY, SINGLE_CONSUMER};
 use super::queue_type::QueueType;
 use super::work_queue::{Declare, KnownQueue, WorkQueue};
 use wq_amqp::Argument;
@@ -11,6 +11,28 @@ impl KnownQueue {
     pub fn has_other_owner(&self, work: &WorkQueue) -> bool {
         let differs = self.has_unknown_arguments || !self.found_arguments.0.is_empty();
         work.declare == Declare::Yes && differs
+    }
+
+    /// Whether workers may prefetch tasks without being asked to. These arguments rule that out:
+    ///
+    /// - Priorities and expiries do not apply to a task that waits in a worker.
+    /// - A single active consumer loses its turn at each change of the prefetch count.
+    /// - A prefetched task that goes back counts towards a delivery limit, and may find a bounded queue full.
+    pub fn allows_prefetching(&self) -> bool {
+        let mut limits = EXPIRIES.into_iter().chain(LENGTH_LIMITS).chain([PRIORITY]);
+        let has_limit = limits.any(|name| self.limit(name).is_some());
+        let has_single_consumer =
+            self.found_arguments.0.get(SINGLE_CONSUMER) == Some(&Argument::Flag(true));
+
+        !has_limit && !has_single_consumer && !self.has_unknown_arguments
+    }
+
+    /// Returns the value of the numeric argument `name`. A negative delivery limit turns that limit off.
+    pub(super) fn limit(&self, name: &str) -> Option<u64> {
+        match self.found_arguments.0.get(name)? {
+            Argument::Number(limit) => u64::try_from(*limit).ok(),
+            Argument::Text(_) | Argument::Flag(_) => None,
+        }
     }
 
     /// Whether the queue has priorities that the user's options do not mention.
@@ -31,13 +53,10 @@ impl KnownQueue {
 
     /// Returns the number of waiting tasks beyond which the queue drops its oldest tasks, if that is known.
     pub fn drops_beyond(&self) -> Option<u64> {
-        let Argument::Number(limit) = self.found_arguments.0.get("x-max-length")? else {
-            return None;
-        };
         if self.refuses_when_full() || self.is_cut_off {
             return None;
         }
-        u64::try_from(*limit).ok()
+        self.limit("x-max-length")
     }
 
     /// Whether the broker deletes the queue once it has been unused for some time.
@@ -52,13 +71,7 @@ impl KnownQueue {
             names.extend(LENGTH_LIMITS);
         }
 
-        // A negative delivery limit turns that limit off.
-        names.retain(|name| {
-            matches!(
-                self.found_arguments.0.get(name),
-                Some(Argument::Number(0..))
-            )
-        });
+        names.retain(|name| self.limit(name).is_some());
         let queue = &work.name;
 
         if !names.is_empty() {

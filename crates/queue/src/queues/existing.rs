@@ -12,6 +12,7 @@ use wq_base::{Fault, Kind};
 
 const TYPE: &str = "x-queue-type";
 pub(super) const PRIORITY: &str = "x-max-priority";
+pub(super) const SINGLE_CONSUMER: &str = "x-single-active-consumer";
 pub(super) const OVERFLOW: &str = "x-overflow";
 
 /// The arguments with which the broker drops tasks, and those with which it does so unless it refuses new tasks.
@@ -33,7 +34,7 @@ const TEXTS: [&str; 5] = [
     "x-dead-letter-strategy",
     "x-queue-mode",
 ];
-const FLAGS: [&str; 1] = ["x-single-active-consumer"];
+const FLAGS: [&str; 1] = [SINGLE_CONSUMER];
 
 /// Describes the existing queue, whose declaration the broker has refused with `refusal`. Fails if the queue cannot
 /// serve as a work queue, or contradicts the user's options.
@@ -145,9 +146,9 @@ impl Search<'_> {
     }
 
     fn learn_argument(&mut self, found: &Mismatch) -> Step {
-        self.known.has_unknown_arguments = true;
-
         let Some((name, value)) = parse_argument(found) else {
+            self.known.has_unknown_arguments = true;
+
             // The broker compares such an argument after the type. That confirms the type only if it was stated.
             return if self.tried_types.is_empty() {
                 Step::DeclareAgain
@@ -163,6 +164,7 @@ impl Search<'_> {
 
         // The value was wrong, because the broker's text was cut off. The broker may never have compared the type.
         self.known.is_cut_off = true;
+        self.known.has_unknown_arguments = true;
         if self.known.queue_type == Some(QueueType::Classic) {
             self.known.queue_type = self.work.queue_type;
         }

@@ -76,7 +76,7 @@ pub fn priority_note(
 pub struct KnownQueue {
     /// The work queue's actual type, if known.
     pub queue_type: Option<QueueType>,
-    /// Whether the queue may have arguments that this process did not declare.
+    /// Whether the queue may have arguments that this process has neither declared nor found.
     pub has_unknown_arguments: bool,
     /// The arguments that the broker has revealed, beyond the user's settings.
     pub found_arguments: QueueArguments,

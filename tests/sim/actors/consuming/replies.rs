@@ -90,7 +90,7 @@ impl Consuming {
         if consumer.channel == channel && matches!(consumer.step, Step::Declaring(_)) {
             consumer.step = Step::Running;
             return Some(Input::Opened {
-                has_unknown_arguments: false,
+                allows_prefetching: true,
                 requeue_is_free: false,
             });
         }

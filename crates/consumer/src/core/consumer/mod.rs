@@ -52,15 +52,12 @@ impl Worker {
         (self.capacity().saturating_sub(self.settings.slots) / 2).clamp(1, MAX_BATCH)
     }
 
-    pub(super) fn on_opened(&mut self, has_unknown_arguments: bool, requeue_is_free: bool) {
+    pub(super) fn on_opened(&mut self, allows_prefetching: bool, requeue_is_free: bool) {
         self.consumer.requeue_is_free = requeue_is_free;
         self.exit
             .on_opened(self.settings.loss_detection_time, requeue_is_free, self.now);
 
-        // Automatic prefetch is turned off if the queue may have `x-single-active-consumer`. Each change of the
-        // prefetch replaces the consumer, and such a queue would then switch to another worker while a task still runs
-        // here.
-        if has_unknown_arguments && self.settings.prefetch_mode == PrefetchMode::AutoUnlessOrdered {
+        if !allows_prefetching && self.settings.prefetch_mode == PrefetchMode::AutoUnlessOrdered {
             self.estimator = Estimator::new(PrefetchMode::Fixed);
             self.long_tasks = LongTasks::default();
         }

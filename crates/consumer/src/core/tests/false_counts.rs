@@ -26,7 +26,7 @@ fn lose_delivery(script: &mut Script, lost: &Task) {
     script.disconnect();
     script.on(Input::Connected);
     script.on(Input::Opened {
-        has_unknown_arguments: false,
+        allows_prefetching: true,
         requeue_is_free: true,
     });
     script.on(Input::Consuming);

@@ -48,7 +48,7 @@ fn prefetched_tasks_are_released_as_uncounted_copies() {
 fn prefetched_tasks_are_nacked_if_requeue_is_free() {
     let mut script = with_three_tasks();
     script.on(Input::Opened {
-        has_unknown_arguments: false,
+        allows_prefetching: true,
         requeue_is_free: true,
     });
     script.on(busy());

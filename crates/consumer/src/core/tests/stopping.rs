@@ -357,7 +357,7 @@ fn an_interrupted_task_is_nacked_if_requeue_is_free() {
         let mut script = Script::new(settings());
         if is_free {
             script.on(Input::Opened {
-                has_unknown_arguments: false,
+                allows_prefetching: true,
                 requeue_is_free: true,
             });
         }

@@ -74,7 +74,7 @@ fn a_work_queue_is_used_with_the_type_that_it_has() {
     assert_eq!(requested, "look declare declare declare");
     let known = known.unwrap();
     assert_eq!(known.queue_type, Some(QueueType::Quorum));
-    assert!(known.has_unknown_arguments && !known.may_be_unsynced);
+    assert!(!known.allows_prefetching() && !known.may_be_unsynced);
 
     let (_, known) = request(
         &Destination::Work,
