@@ -10,7 +10,7 @@ use wq_amqp::Connection;
 use wq_base::{Fault, Kind};
 use wq_observer::completion::check_may_watch;
 use wq_queue::queues::{
-    Auxiliary, Declare, Destination, KnownQueue, inspect, inspect_briefly, version_warning,
+    Auxiliary, Bounds, Declare, Destination, KnownQueue, inspect, inspect_briefly, version_warning,
 };
 
 /// A queue with more tasks than this probably holds a real job rather than the tutorial's examples.
@@ -60,7 +60,7 @@ impl EventLoop<'_> {
         if delays_retries && known.refuses_when_full() {
             self.reporter.warn(&format!(
                 "queue `{name}` refuses tasks while it is full; a retry that is due then arrives minutes later, and \
-                 the job may seem finished meanwhile; keep room with `new_task --max-backlog`"
+                 the job may seem finished meanwhile; {}", Bounds::of(known).advice()
             ));
         }
     }

@@ -173,7 +173,7 @@ impl Search<'_> {
 }
 
 /// Returns the argument that the broker has named, unless it reveals nothing of use. A number that is cut off is 0.
-fn parse_argument(found: &Mismatch) -> Option<(&'static str, Argument)> {
+pub(super) fn parse_argument(found: &Mismatch) -> Option<(&'static str, Argument)> {
     let is_named = |name: &&str| *name == found.argument;
     let mut numbers = EXPIRIES
         .into_iter()

@@ -1,6 +1,7 @@
 //! The work queue and its auxiliary queues: how both commands name and declare them.
 
 mod auxiliary;
+mod bounds;
 mod cancelled;
 mod declaration;
 mod destination;
@@ -21,6 +22,7 @@ mod version;
 mod work_queue;
 
 pub use auxiliary::{Auxiliary, Lifetime, ObjectType, Permission, RATE_TOKENS};
+pub use bounds::{Bounds, Overflow};
 pub use cancelled::{Cancellation, Cancelled};
 pub use destination::Destination;
 pub use durability::{NEW_QUEUE_SYNC_TIME, make_durable, may_lose_new_queue};

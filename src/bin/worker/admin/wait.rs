@@ -6,12 +6,13 @@ use super::stats_poller::StatsPoller;
 use serde_json::json;
 use std::time::{Duration, Instant};
 use wq_base::output::Report;
-use wq_base::{Fault, Kind, counted};
+use wq_base::{Fault, Kind, counted, terms};
 use wq_observer::completion::core::{ActiveSenders, Completion, OnUnknown, Role};
 use wq_observer::completion::{Caller, await_verdict};
 use wq_observer::observe::history_reader::{AwaitsUs, SENDER_TIMEOUT};
 use wq_observer::observe::{Count, QueueStats, Snapshot};
 use wq_queue::barrier;
+use wq_queue::queues::Bounds;
 
 /// Waits until no task of the queue is waiting, running or delayed.
 ///
@@ -93,6 +94,7 @@ fn finish(
     report: &mut Report,
 ) -> Result<(), Fault> {
     warn_of_unsent_input(snapshot, report);
+    warn_of_hidden_tasks(config, snapshot, report);
 
     let dead = snapshot.dead;
     let queue = &config.queue.name;
@@ -139,6 +141,32 @@ fn warn_of_unsent_input(snapshot: &Snapshot, report: &Report) {
         0 => latest.to_string(),
         others => format!("{latest}, like {}", counted(others, "earlier list")),
     });
+}
+
+/// Warns if the broker may hold retries that a full queue has refused. The queue of a `worker run` has no bounds.
+fn warn_of_hidden_tasks(config: &Config, snapshot: &Snapshot, report: &Report) {
+    if snapshot.delays.found.is_empty() || terms::is_job() {
+        return;
+    }
+    let Some(bounds) = read_bounds(config) else {
+        return;
+    };
+
+    if let Some(text) = bounds.hidden_tasks(&config.queue.name) {
+        report.warn_always(&format!(
+            "{text}, and deliver it many minutes later; {}",
+            bounds.advice()
+        ));
+    }
+}
+
+fn read_bounds(config: &Config) -> Option<Bounds> {
+    let mut connection = config.connector.without_retries().connect().ok()?;
+    connection.hide_latency();
+
+    let bounds = Bounds::read(&mut connection, &config.queue);
+    let _ = connection.close();
+    bounds
 }
 
 /// Returns the clause about the `dead` letters that follows "the queue is idle".

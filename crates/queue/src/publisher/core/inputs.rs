@@ -6,7 +6,7 @@ use super::io::{Content, DeclaredBy, Input, Message, Notice, PublisherAction, Sc
 use super::route::{QueueState, WORK_ROUTE, initial_state};
 use super::throttle::Refusal;
 use super::{Core, confirmed, refusals, withdrawn};
-use crate::queues::{Declare, Destination};
+use crate::queues::{Bounds, Declare, Destination, Overflow};
 use std::time::Instant;
 use wq_amqp::{Confirm, PublishEvent};
 use wq_base::{Fault, Kind};
@@ -255,9 +255,28 @@ impl<P: Content> Core<P> {
             self.connection.on_confirm();
         }
 
+        if nacked.iter().any(|entry| entry.route == WORK_ROUTE) {
+            self.warn_of_copies();
+        }
+
         // Publish the rejected messages again.
         self.routes.requeue(nacked);
         self.on_unroutable(unroutable);
+    }
+
+    /// Warns once if the work queue dead-letters each task that it refuses.
+    fn warn_of_copies(&mut self) {
+        let bounds = Bounds::of(&self.work_queue);
+        if bounds.overflow != Overflow::RefuseAndCopy || self.has_warned_of_copies {
+            return;
+        }
+
+        self.has_warned_of_copies = true;
+        self.notify(Notice::MayDrop(format!(
+            "queue `{}` is full, and its dead-letter exchange gets a copy of each refused attempt; {}",
+            self.config.work.name,
+            bounds.advice()
+        )));
     }
 
     /// Queues `entries`, which the broker returned as unroutable, for publishing again. Reports them as refused instead

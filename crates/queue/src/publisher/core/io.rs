@@ -168,7 +168,7 @@ pub enum Notice {
     Blocked(String),
     /// The broker accepts messages again.
     Unblocked,
-    /// The work queue has arguments with which the broker may drop tasks, as this warning says.
+    /// The work queue has arguments with which the broker may drop or dead-letter tasks, as this warning says.
     MayDrop(String),
 }
 

@@ -80,6 +80,7 @@ pub struct Core<P: 'static> {
     care: Thoroughness,
     /// What the latest declaration has revealed about the work queue.
     work_queue: KnownQueue,
+    has_warned_of_copies: bool,
     /// The number of the latest request to declare a queue. The numbers match replies to requests.
     last_request: u64,
     /// Actions waiting to be returned by [`Core::poll`].
@@ -104,6 +105,7 @@ impl<P: Content> Core<P> {
                 DeclaredBy::Consumer => Thoroughness::Thorough,
             },
             work_queue: KnownQueue::default(),
+            has_warned_of_copies: false,
             last_request: 0,
             outbox: VecDeque::new(),
             config,

@@ -11,8 +11,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 use wq_amqp::Connection;
 use wq_base::output::Report;
-use wq_base::{Fault, Kind, counted, escape};
-use wq_queue::queues::{Auxiliary, ObjectType, QueueName};
+use wq_base::{Fault, Kind, counted, escape, terms};
+use wq_queue::queues::{Auxiliary, Bounds, ObjectType, QueueName};
 
 /// Deletes the work queue with its auxiliary queues and exchanges. Without `--yes`, only lists them.
 pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Result<(), Fault> {
@@ -123,7 +123,7 @@ fn find(
 fn delete_all(
     config: &Config,
     queues: &[Found],
-    connection: Connection,
+    mut connection: Connection,
     consent: Consent,
     report: &mut Report,
 ) -> Result<(), Fault> {
@@ -135,6 +135,7 @@ fn delete_all(
             config.dead_letters
         ));
     }
+    warn_of_hidden_tasks(config, queues, &mut connection, report);
 
     let mut guard = Guard::new(config, queues);
     let unused_check = guard.ensure_unused(&connection, queues);
@@ -151,6 +152,25 @@ fn delete_all(
             let text = "nothing was deleted; to delete, add --yes";
             Err(Fault::new(Kind::Other, text))
         }
+    }
+}
+
+/// Warns if the delay queues may hold retries that a full queue has refused. The queue of a `worker run` has no bounds.
+fn warn_of_hidden_tasks(
+    config: &Config,
+    queues: &[Found],
+    connection: &mut Connection,
+    report: &Report,
+) {
+    let work = &config.queue.name;
+    let is_delay_queue = |queue: &Found| Auxiliary::delay_of(&queue.name, work).is_some();
+    if !queues.iter().any(is_delay_queue) || terms::is_job() {
+        return;
+    }
+
+    let bounds = Bounds::read(connection, &config.queue);
+    if let Some(text) = bounds.and_then(|bounds| bounds.hidden_tasks(work)) {
+        report.warn_always(&format!("{text}; deleting discards it too"));
     }
 }
 
