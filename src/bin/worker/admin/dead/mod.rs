@@ -17,6 +17,7 @@ pub mod overview;
 mod owner;
 mod pending;
 mod replay;
+mod room;
 mod session;
 mod summary;
 

@@ -3,6 +3,7 @@
 use super::letter::{Copies, Letter, Selection, emit};
 use super::letters::{Letters, Purpose};
 use super::other_queues::warn_of_left;
+use super::room::{Admission, Room};
 use super::session::Session;
 use crate::admin::config::Config;
 use crossbeam_channel::Receiver;
@@ -10,6 +11,7 @@ use serde_json::json;
 use std::convert::Infallible;
 use std::time::{Duration, Instant, SystemTime};
 use wq_amqp::AckToken;
+use wq_amqp::connector::RetryFor;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, counted, is_interrupted};
 use wq_queue::publisher::core::{
@@ -29,6 +31,9 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);
 /// tasks may be in both the work queue and the dead-letter queue.
 const WINDOW: usize = 1000;
 
+/// How often a full work queue is counted.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
 /// Sends the selected dead letters to the work queue again, with their attempt counts reset.
 /// Duplicates of a dead letter are sent only once.
 ///
@@ -41,7 +46,7 @@ pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Re
         return letters.finish(report);
     }
 
-    let mut replay = Replay::new(config, letters, session.room_in_work_queue(), report);
+    let mut replay = Replay::new(config, &session, letters, report);
 
     // The publisher pulls the dead letters from `replay`, which acknowledges each once its task is confirmed.
     let mut core = Core::new(publisher_config(config.queue.clone()), Instant::now());
@@ -91,12 +96,15 @@ struct Counts {
     published: u64,
     confirmed: u64,
     duplicates: u64,
+    /// How often a task had to wait for room.
+    holds: u64,
 }
 
 /// The state of `worker dead replay`. It passes dead letters to the publisher as tasks, and
 /// acknowledges each dead letter once its task is confirmed.
 struct Replay<'a> {
     config: &'a Config,
+    session: &'a Session<'a>,
     report: &'a mut Report,
     letters: Letters<'a>,
     /// The dead letters that are fetched but not yet sent. `None` once no more are to be sent.
@@ -105,8 +113,10 @@ struct Replay<'a> {
     /// The dead letters that can be acknowledged, because their task was confirmed or they are duplicates.
     to_acknowledge: Vec<AckToken>,
     counts: Counts,
-    /// How many tasks fit into a work queue that would drop tasks to make room for more.
-    room: Option<u64>,
+    /// The room in a bounded work queue.
+    room: Option<Room>,
+    /// The task that waits for room.
+    held: Option<Replayed>,
     /// The first error that kept a dead letter from being replayed.
     fault: Option<Fault>,
 }
@@ -114,21 +124,23 @@ struct Replay<'a> {
 impl<'a> Replay<'a> {
     fn new(
         config: &'a Config,
+        session: &'a Session<'a>,
         letters: Letters<'a>,
-        room: Option<u64>,
         report: &'a mut Report,
     ) -> Self {
         // Start with an empty batch, so that the first `tick` fetches dead letters.
         let empty_batch = Vec::new().into_iter();
         Self {
             config,
+            session,
             report,
             letters,
             unsent: Some(empty_batch),
             copies: Copies::default(),
             to_acknowledge: Vec::new(),
             counts: Counts::default(),
-            room,
+            room: session.room_in_work_queue(),
+            held: None,
             fault: None,
         }
     }
@@ -137,6 +149,7 @@ impl<'a> Replay<'a> {
     /// awaited, so that their dead letters can be removed and no task ends up in both queues.
     fn stop(&mut self, fault: Fault) {
         self.unsent = None;
+        self.held = None;
         self.fault.get_or_insert(fault);
     }
 
@@ -154,6 +167,60 @@ impl<'a> Replay<'a> {
             self.to_acknowledge.push(letter.token);
         }
         None
+    }
+
+    /// Passes `payload` to the publisher `core` if it fits into the work queue.
+    fn send_or_hold(&mut self, payload: Replayed, core: &mut Core<Replayed>, now: Instant) {
+        let room = self.room.as_mut();
+        match room.map_or(Admission::Now, |room| room.admit(&payload.task)) {
+            Admission::Now => {
+                self.counts.published += 1;
+                let message = Message {
+                    number: self.counts.published,
+                    to: Destination::Work,
+                    payload,
+                };
+                core.handle(Input::Message(message), now);
+            }
+            Admission::Later => {
+                self.held = Some(payload);
+                self.counts.holds += 1;
+                if self.counts.holds == 1 {
+                    let text = format!(
+                        "queue `{}` is full; waiting for workers to make room",
+                        self.config.queue.name
+                    );
+                    self.letters.with_bar_hidden(|| self.report.note(&text));
+                }
+            }
+            Admission::Never => {
+                let text =
+                    "tasks that are larger than the queue's `x-max-length-bytes` stay dead letters";
+                self.fault
+                    .get_or_insert(Fault::new(Kind::NotAccepted, text));
+            }
+        }
+    }
+
+    /// Counts the work queue, and sends the held task if it fits now. All earlier tasks must be confirmed.
+    fn look_for_room(&mut self, core: &mut Core<Replayed>) -> Result<(), Fault> {
+        self.config.sleep_until(Instant::now() + POLL_INTERVAL)?;
+        let timeout = match self.config.connector.retry_for {
+            RetryFor::AtMost(limit) => limit.max(CONFIRM_TIMEOUT),
+            RetryFor::Forever => Duration::MAX,
+        };
+
+        if let Some(room) = &mut self.room {
+            if let Some(counts) = self.session.count_work_queue()? {
+                room.on_counts(counts);
+            }
+            room.ensure_progress(timeout, Instant::now())?;
+        }
+
+        if let Some(payload) = self.held.take() {
+            self.send_or_hold(payload, core, Instant::now());
+        }
+        Ok(())
     }
 
     fn acknowledge_finished(&mut self) -> Result<(), Fault> {
@@ -240,41 +307,39 @@ impl MessageSource for Replay<'_> {
     /// Passes the task of the next fetched dead letter to the publisher `core`, if the publisher has room for it.
     fn feed(&mut self, core: &mut Core<Replayed>, now: Instant) {
         let has_unsent = self.unsent.as_ref().is_some_and(|unsent| unsent.len() > 0);
-        if !has_unsent || !core.has_room(&Destination::Work, now) {
+        if !has_unsent || self.held.is_some() || !core.has_room(&Destination::Work, now) {
             return;
         }
         let Some(Letter { task, token }) = self.next_to_send() else {
             return;
         };
-        if self.room == Some(self.counts.published) {
-            let text = "more tasks could exceed the queue's `x-max-length`, so the rest stay dead letters; replay them \
-                when the queue has room";
-            return self.stop(Fault::new(Kind::NotAccepted, text));
-        }
 
-        self.counts.published += 1;
-        let message = Message {
-            number: self.counts.published,
-            to: Destination::Work,
-            payload: Replayed {
-                task: headers::replayed(&task, SystemTime::now()),
-                letter: token,
-                attempts: headers::count(&task, headers::ATTEMPTS),
-            },
+        let payload = Replayed {
+            task: headers::replayed(&task, SystemTime::now()),
+            letter: token,
+            attempts: headers::count(&task, headers::ATTEMPTS),
         };
-        core.handle(Input::Message(message), now);
+        self.send_or_hold(payload, core, now);
     }
 
-    /// Acknowledges the replayed dead letters and fetches the next batch. This is not done in
-    /// `feed`, which must not block on the dead-letter queue.
-    fn tick(&mut self, _: &mut Core<Replayed>, now: Instant) -> Result<Option<Instant>, Fault> {
+    /// Acknowledges the replayed dead letters, looks for room and fetches the next batch. This is not done in
+    /// `feed`, which must not block.
+    fn tick(&mut self, core: &mut Core<Replayed>, now: Instant) -> Result<Option<Instant>, Fault> {
         self.acknowledge_finished()?;
         match &self.unsent {
             Some(_) if is_interrupted(self.config.interrupt()) => self.stop(Fault::interrupted()),
+            Some(_) if self.held.is_some() && !core.is_idle() => return Ok(None),
+            Some(_) if self.held.is_some() => {
+                if let Err(fault) = self.look_for_room(core) {
+                    self.stop(fault);
+                }
+            }
             Some(unsent) if unsent.len() == 0 => match self.letters.next_batch() {
                 Ok(batch) => self.unsent = batch.map(Vec::into_iter),
                 Err(fault) => self.stop(fault),
             },
+            // No confirm will end the wait if `feed` has skipped its task.
+            Some(_) if core.has_room(&Destination::Work, now) => {}
             _ => return Ok(None),
         }
         Ok(Some(now))
