@@ -46,7 +46,7 @@ impl CancelledTasks {
         // A cancellation by ID normally applies whatever the task's timestamp, since generated IDs are unique and the
         // hosts' clocks may disagree. But if the timestamp is later than the time encoded in the ID, the ID was reused
         // with `--id`. The cancellation then applies only if the task was sent before it.
-        let timestamp = task.properties.timestamp().unwrap_or(0);
+        let timestamp = task.timestamp_in_seconds().unwrap_or(0);
         let is_reused = task.sent_at() < UNIX_EPOCH.checked_add(Duration::from_secs(timestamp));
         if is_reused && timestamp > at {
             return None;
@@ -70,7 +70,7 @@ impl CancelledTasks {
 
         let spellings = [&task.body[..], task.item()].map(|body| self.bodies.get(body));
         let at = *spellings.into_iter().flatten().max()?;
-        if task.properties.timestamp()? > at {
+        if task.timestamp_in_seconds()? > at {
             return None;
         }
         Some(at)
@@ -112,6 +112,20 @@ mod tests {
         assert!(matches(id(), CREATED - 100, Some(CREATED)));
         assert!(matches(id(), CREATED, None));
         assert!(!matches(id(), CREATED, Some(CREATED + 1)));
+    }
+
+    #[test]
+    fn a_timestamp_may_have_a_smaller_unit() {
+        for per_second in [1000, 1_000_000, 1_000_000_000] {
+            let timestamp = Some(CREATED * per_second + 999);
+            for tasks in [
+                Cancelled::Ids(vec![ID.to_owned()]),
+                Cancelled::Bodies(vec![b"a.mov".to_vec()]),
+            ] {
+                assert!(matches(tasks.clone(), CREATED, timestamp));
+                assert!(!matches(tasks, CREATED - 1, timestamp));
+            }
+        }
     }
 
     #[test]

@@ -79,8 +79,7 @@ pub fn count(task: &Task, header: &str) -> u64 {
 /// older cancellation can name that unique ID. The result is then 0 unless the task was replayed.
 pub fn sent_since(task: &Task) -> u64 {
     let sent = task
-        .properties
-        .timestamp()
+        .timestamp_in_seconds()
         .filter(|_| !task.has_generated_id());
     let replayed = match count(task, REPLAYED_AT) {
         // An older release of this program replayed the task without recording the time, so assume the latest possible

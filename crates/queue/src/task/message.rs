@@ -87,10 +87,22 @@ impl Task {
         self.id().rsplit('-').next()
     }
 
+    /// Returns the task's timestamp in seconds since 1970. Some applications write milliseconds or a smaller unit.
+    pub fn timestamp_in_seconds(&self) -> Option<u64> {
+        /// In seconds, this is the year 5138. In milliseconds, it is 1973.
+        const MAX_SECONDS: u64 = 100_000_000_000;
+
+        let mut timestamp = self.properties.timestamp()?;
+        while timestamp > MAX_SECONDS {
+            timestamp /= 1000;
+        }
+        Some(timestamp)
+    }
+
     /// Returns when the task was sent. The time is accurate to the millisecond if `new_task` generated the task's ID,
     /// and otherwise to the second.
     pub fn sent_at(&self) -> Option<SystemTime> {
-        let timestamp = Duration::from_secs(self.properties.timestamp()?);
+        let timestamp = Duration::from_secs(self.timestamp_in_seconds()?);
         let id = Uuid::try_parse(self.id()).ok();
         let id_time = id.and_then(|id| self.id_time(id));
         UNIX_EPOCH.checked_add(id_time.unwrap_or(timestamp))

@@ -10,7 +10,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use std::{io, thread};
 use wq_base::output::{Fields, Report};
 use wq_base::stdio::Blocking;
-use wq_base::{Fault, Kind, counted, escape, interruptible};
+use wq_base::{Fault, Kind, counted, escape, interruptible, terms};
 use wq_observer::requests::Survey;
 use wq_queue::control::stream::Change;
 use wq_queue::queues::Cancelled;
@@ -105,6 +105,7 @@ pub(super) fn run(
     }
 
     let possible_mistake = PossibleMistake::of(&tasks);
+    let needs_timestamps = matches!(tasks, Cancelled::Bodies(_)) && !terms::is_job();
     let survey = store(config, tasks, report)?;
 
     report.json_event("cancel", || fields);
@@ -113,6 +114,9 @@ pub(super) fn run(
         "recorded the cancellation of {subject} in queue `{}`; workers skip tasks that match",
         config.queue.name
     ));
+    if needs_timestamps {
+        report.note("--body cannot match a task that another program has sent without a timestamp");
+    }
 
     let terminated_count = match &survey {
         Some(survey) => report_replies(survey, syntax, report),
