@@ -250,8 +250,12 @@ fn vhost(path: &str) -> Result<String, Fault> {
             "there is an `@` in its path; write %2F for a `/` in a password, %40 for an `@` in a \
              vhost, or use --password-file",
         )),
+        path if path.to_ascii_lowercase().starts_with("%2f/") => Err(invalid_url(
+            "its path continues after the vhost %2F; drop the last part, and name the queue with --queue",
+        )),
         path if path.contains('/') => Err(invalid_url(
-            "its path has several parts, but a vhost is one part; write %2F for a `/` in it",
+            "its path has several parts, but a vhost is one part; drop the last part if it names a queue or an \
+             exchange, or write %2F for a `/` in the vhost",
         )),
         path => {
             let vhost = decode(path, "vhost")?;

@@ -325,20 +325,23 @@ fn check_name_is_free(
     let Job { name, record, .. } = job;
 
     let has_other_job = broker.store.find(name)?.is_some();
-    let delete_command = if has_other_job {
-        broker.job_hint("delete --yes", name)
-    } else if has_queue && !owns_queue(job, broker, config, report)? {
-        broker.hint(&format!("delete --yes {}", name.as_option("-q")))
-    } else {
+    let is_taken = has_other_job || (has_queue && !owns_queue(job, broker, config, report)?);
+    if !is_taken {
         return Ok(());
-    };
+    }
 
     let text = format!(
         "job {name} from host {} cannot continue on this broker, where its name is in use. Give the URL of the job's \
-         earlier broker, or delete the other job or queue of that name, with all its tasks:",
+         earlier broker",
         record.host
     );
-    Err(Fault::new(Kind::Queue, text).with_commands(vec![delete_command]))
+    // A queue without a job may belong to another program, so its deletion is not offered.
+    if !has_other_job {
+        return Err(Fault::new(Kind::Queue, text));
+    }
+
+    let text = format!("{text}, or delete the other job of that name, with all its tasks:");
+    Err(Fault::new(Kind::Queue, text).with_commands(vec![broker.job_hint("delete --yes", name)]))
 }
 
 /// Whether the queue on `broker` that has the name of `job` is the job's own. It is if the job has been on this broker

@@ -233,7 +233,7 @@ impl NewJob<'_> {
     ) -> Result<(Job, Lock), Fault> {
         if let Some(name) = self.name {
             let recorded = claim_name(name, &self.record, broker, connection)?;
-            return recorded.ok_or_else(|| is_taken(name, broker));
+            return recorded.ok_or_else(|| is_taken(name, broker, connection));
         }
 
         let program = self.plan.program();
@@ -353,7 +353,7 @@ fn random_name(program: &OsStr) -> Option<QueueName> {
 }
 
 /// Builds the error for a `name` that is in use, with the advice that suits the state of its job or queue.
-fn is_taken(name: &QueueName, broker: &Broker) -> Fault {
+fn is_taken(name: &QueueName, broker: &Broker, connection: &Connection) -> Fault {
     let delete = broker.job_hint("delete --yes", name);
     let (advice, commands) = match broker.store.find(name) {
         Ok(Some(job)) if job.record.end.is_some() => {
@@ -367,6 +367,13 @@ fn is_taken(name: &QueueName, broker: &Broker) -> Fault {
             "continue that job, or discard it",
             vec![broker.next_line(&job, false), delete],
         ),
+        // A queue without a job may belong to another program, so its deletion is not offered.
+        Ok(None) | Err(_) if !matches!(inspect_briefly(connection, name.as_str()), Ok(None)) => {
+            let text = format!(
+                "the name `{name}` is in use; choose another, or work on that queue with `worker` instead of `worker run`"
+            );
+            return Fault::new(Kind::Queue, text);
+        }
         Ok(None) | Err(_) => {
             let prefix = if broker.is_private {
                 "AMQP_URL=$(worker broker) "
@@ -375,7 +382,7 @@ fn is_taken(name: &QueueName, broker: &Broker) -> Fault {
             };
             let delete = broker.hint(&format!("delete --yes {}", name.as_option("-q")));
             (
-                "work on that queue with `worker` instead of `worker run`, or discard that queue with all its tasks",
+                "or discard what a deleted queue of that name has left behind",
                 vec![format!("{prefix}{delete}")],
             )
         }
