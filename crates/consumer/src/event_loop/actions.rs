@@ -229,7 +229,12 @@ impl EventLoop<'_> {
         delay_queues: &[String],
         subscription: &mut Subscription,
     ) -> Result<(), Fault> {
-        let counts = subscription.count(delay_queues)?;
+        let mut counts = subscription.count(delay_queues)?;
+        if let (Some(counts), true) = (&mut counts, self.awaits_queue()) {
+            // The state machine distrusts counts that lack its own consumer, which a missing queue cannot have.
+            counts.consumers = u32::from(self.core.own_consumers(counts.includes_cancelled) > 0);
+        }
+
         // Pending deliveries are handled before the counts, because the broker no longer counts those tasks as waiting.
         self.receive_deliveries(subscription, usize::MAX)?;
         self.input(counts.map_or(Input::CountsUnknown, Input::Counts));

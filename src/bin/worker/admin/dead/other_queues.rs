@@ -53,12 +53,18 @@ pub(super) fn warn_of_left(
         let letters = counted((*count).into(), "dead letter");
         let text = format!("left {letters} of queue `{}`", escape(queue.as_bytes()));
 
-        if let Ok(queue) = queue.parse::<QueueName>() {
-            report.warn_always(&format!("{text}; to replay there:"));
-            let hint = queue.dead_letter_hint(&config.dead_letters, &subcommand);
-            report.line_on_stderr(&format!("  {hint}"));
-        } else {
+        let Ok(queue) = queue.parse::<QueueName>() else {
             report.warn_always(&text);
+            continue;
+        };
+
+        // `--quiet` prints only the warning's own line.
+        let hint = queue.dead_letter_hint(&config.dead_letters, &subcommand);
+        if report.is_quiet() {
+            report.warn_always(&format!("{text}; to replay there: {hint}"));
+        } else {
+            report.warn(&format!("{text}; to replay there:"));
+            report.line_on_stderr(&format!("  {hint}"));
         }
     }
 }
