@@ -6,6 +6,7 @@ from .. import baseline
 from ..row import Row
 from . import (
     age,
+    application,
     bulk,
     commands,
     consume,
@@ -26,7 +27,7 @@ from . import (
 
 def all_rows(quick: bool) -> list[Row]:
     modules = [run, age, jobs, ssh, transfer, overlap, one, bulk, consume, commands, lines]
-    modules += [wait, fleet, until_done, dead, history]
+    modules += [application, wait, fleet, until_done, dead, history]
     rows = [row for module in modules for row in module.rows(quick)]
     baseline.add_to(rows)
     return rows
