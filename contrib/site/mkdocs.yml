@@ -55,6 +55,7 @@ nav:
       - docs/reference/watching.md
       - docs/reference/sending.md
       - docs/reference/brokers.md
+      - docs/reference/application-queue.md
       - docs/reference/deploying.md
       - docs/reference/recipes.md
       - docs/reference/troubleshooting.md

@@ -50,3 +50,6 @@ mod slow_leader;
 
 /// Work queues that another program has declared or consumes.
 mod existing_queues;
+
+/// A worker as a guest among an application's queues and exchanges.
+mod application;

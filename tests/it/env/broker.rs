@@ -135,7 +135,7 @@ impl Broker {
         })
     }
 
-    fn name(&self) -> Option<&str> {
+    pub fn name(&self) -> Option<&str> {
         Some(&self.instance.as_ref()?.name)
     }
 

@@ -116,3 +116,27 @@ fn a_value_that_is_cut_off_ends_the_search_with_an_unknown_type() {
     assert_eq!(known.queue_type, None);
     assert!(known.has_unknown_arguments && known.is_cut_off);
 }
+
+#[test]
+fn only_an_argument_with_a_reason_rules_out_prefetching() {
+    for (argument, value, is_allowed) in [
+        ("x-dead-letter-routing-key", "failed", true),
+        ("x-queue-type", "quorum", true),
+        ("x-delivery-limit", "-1", true),
+        ("x-single-active-consumer", "false", true),
+        ("x-single-active-consumer", "true", false),
+        ("x-max-priority", "5", false),
+        ("x-message-ttl", "5", false),
+        ("x-max-length", "5", false),
+        ("x-new", "5", false),
+    ] {
+        let exchange = differs("x-dead-letter-exchange", "failed");
+        let replies = vec![Ok(()), exchange, differs(argument, value), Ok(())];
+        let (_, known) = request(&Destination::Work, replies);
+        assert_eq!(
+            known.unwrap().allows_prefetching(),
+            is_allowed,
+            "{argument}={value}"
+        );
+    }
+}

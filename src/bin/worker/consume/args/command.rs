@@ -56,7 +56,8 @@ pub struct CommandArgs {
     ///
     /// For each task, COMMAND reads a JSON object with the fields `id`, `body`, `attempt` and `headers`. COMMAND
     /// replies with an object that has the same `id`, and either `output` or `error`. Any other line on stdout is
-    /// log output. Data that is not UTF-8 is in the fields `body_base64` and `output_base64` instead.
+    /// log output. Data that is not UTF-8 is in the fields `body_base64` and `output_base64` instead. A task
+    /// that came through a named exchange also has `exchange` and `routing_key`.
     #[arg(long, group = "task_format", conflicts_with_all = ["body_as_code", "stdin", "null"])]
     json_lines: bool,
 

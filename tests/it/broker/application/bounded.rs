@@ -1,0 +1,60 @@
+//! A full queue loses no task through a replay, and hides none without a warning.
+
+use super::{replay_for_both_types, shell};
+use crate::env::replay;
+
+#[test]
+#[ignore = "needs pika"]
+fn a_replay_stays_within_a_limit_in_bytes() {
+    replay_for_both_types(
+        "
+$ app queue $Q $TYPE x-max-length-bytes=1000 && app queue $Q.dead
+$ app publish '' $Q.dead $(printf %01001d 0) $(printf '%0330d ' 1 2 3 4 5 6) && worker dead replay
+[exit 75]
+$ worker --max-tasks 6 -- sh -c 'expr $0 + 0 >> ran' {} > /dev/null & app holds $Q 0
+$ worker dead replay 2>&1
+…larger than the queue's `x-max-length-bytes`…
+[exit 75]
+$ wait $! && app holds $Q.dead 1 && sort ran | xargs
+1 2 3 4 5 6
+",
+    );
+}
+
+#[test]
+#[ignore = "needs pika"]
+fn a_replay_goes_on_while_a_worker_makes_room() {
+    replay_for_both_types(
+        "
+$ app queue $Q $TYPE x-max-length=2 && app queue $Q.dead && app publish '' $Q.dead $(seq 8)
+$ worker --max-tasks 8 -- sh -c 'sleep 0.1; echo $0 >> ran' {} > log & await Waiting log
+$ worker dead replay && wait $! && xargs < ran
+1 2 3 4 5 6 7 8
+",
+    );
+}
+
+#[test]
+#[ignore = "needs pika"]
+fn wait_and_delete_warn_once_a_refusing_queue_has_had_delays() {
+    replay_for_both_types("
+$ app queue $Q $TYPE x-max-length=4 x-overflow=reject-publish && worker wait 2> said && ! grep warning said
+$ new_task --delay 50ms a && worker --max-tasks 1 -- true && worker wait --quiet 2>&1 | tee said
+…may still hold that task…`new_task --max-backlog 2 --backlog-timeout 1h`
+$ worker --max-tasks 10 -- sleep 0.1 > /dev/null & $(grep -o 'new_task[^`]*' said) --each $(seq 10) && wait $!
+$ worker delete --yes 2>&1
+…may still hold that task…
+");
+}
+
+#[test]
+#[ignore = "needs pika"]
+fn refusals_with_copies_get_advice_and_a_replay_avoids_them() {
+    replay(&mut shell(), "
+$ app queue $Q.dead && app bind $Q.dead $Q-dlx fanout '' && app publish '' $Q.dead $(seq 8)
+$ app queue $Q x-max-length=2 x-overflow=reject-publish-dlx x-dead-letter-exchange=$Q-dlx
+$ worker --max-tasks 8 -- sleep 0.1 > /dev/null & worker dead replay && wait $! && app holds $Q.dead 0
+$ new_task --confirm-timeout 3s --each a b c 2>&1 | grep -c 'copy.*--max-backlog 1 --backlog-timeout 1h'
+1
+");
+}

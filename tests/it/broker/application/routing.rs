@@ -1,0 +1,91 @@
+//! A task keeps its routing key, and stays with its queue.
+
+use super::shell;
+use crate::env::{self, replay};
+
+#[test]
+#[ignore = "needs pika"]
+fn the_recipe_binds_a_queue_and_chooses_the_work_by_key() {
+    let mut shell = shell();
+    let page = include_str!("../../../../docs/reference/application-queue.md");
+    let (_, section) = page.split_once("## Exchanges and routing keys").unwrap();
+    let section = section.replace("orders", &shell.admin().queue);
+    let mut blocks = section
+        .split("```sh\n")
+        .skip(1)
+        .map(|rest| rest.split("```").next().unwrap().trim());
+
+    shell.run(
+        r#"app queue $Q
+        rabbitmqctl() { env -u AMQP_URL "$ROOT/scripts/broker" ctl "$@"; }
+        printf '#!/bin/sh\necho $0 $(cat) >> ran\n' | tee ship > refund; chmod +x ship refund"#,
+    );
+    shell.run(&format!(
+        "export BROKER_NAME={}",
+        env::shared().name().unwrap()
+    ));
+    let bound = shell.run(blocks.next().unwrap());
+    assert_eq!(bound.code, 0, "{bound:?}");
+    shell.run(&format!("{} > /dev/null &", blocks.next().unwrap()));
+
+    // The broker imports definitions in the background.
+    replay(
+        &mut shell,
+        "
+$ until app publish amq.topic order.created 7; do sleep 0.02; done
+$ app publish amq.topic order.deleted 8 && await refund ran && cat ran
+./ship 7
+./refund 8
+",
+    );
+}
+
+#[test]
+#[ignore = "needs pika"]
+fn only_a_task_from_a_named_exchange_has_a_key() {
+    replay(
+        &mut shell(),
+        r#"
+$ app queue $Q && app bind $Q $Q-all fanout ''
+$ send() { app publish $Q-all 'a $b' keyed && app publish $Q-all '' empty && new_task plain; }
+$ export TASK_EXCHANGE=parent TASK_ROUTING_KEY=parent
+$ send && worker --ack auto --exit-when-empty -- sh -c 'echo "$0:${TASK_EXCHANGE-none}:${TASK_ROUTING_KEY-none}"' {}
+keyed:task_queue-all:a $b
+empty:task_queue-all:
+plain:none:none
+$ send && worker --json-lines --retries 0 --exit-when-empty -- sed -u -e 'w requests' -e 's/"body"/"error"/'
+$ cat requests
+…"body":"keyed","attempt":1,"headers":{},"exchange":"task_queue-all","routing_key":"a $b"}
+…"body":"plain","attempt":1,"headers":{}}
+$ worker dead list --log-format json | grep -c task_exchange
+2
+"#,
+    );
+}
+
+#[test]
+#[ignore = "needs pika"]
+fn a_copy_that_the_broker_dead_letters_keeps_its_key() {
+    replay(&mut shell(), "
+$ app queue $Q.dead && app bind $Q.dead $Q-dlx fanout ''
+$ app queue $Q x-dead-letter-exchange=$Q-dlx && app bind $Q $Q-all fanout '' && app publish $Q-all key a
+$ worker --max-tasks 1 --backoff 50ms -- false && app holds $Q 1 && new_task plain
+$ app reject $Q && app reject $Q && app holds $Q.dead 2 && worker dead replay
+$ worker --max-tasks 2 -- sh -c 'echo $0:$TASK_EXCHANGE:$TASK_ROUTING_KEY' {}
+a:task_queue-all:key
+plain::
+");
+}
+
+#[test]
+#[ignore = "needs pika"]
+fn letters_move_to_another_queue_only_on_purpose() {
+    replay(&mut shell(), "
+$ fail() { new_task -q $Q-b --id $1 $1 && worker -q $Q-b --retries 0 --max-tasks 1 $2 -- false; }
+$ fail own && worker dead replay --dead-letter-queue $Q-b.dead && app holds $Q 1
+$ fail shared --dead-letter-queue=$Q.dead && worker dead replay --quiet --exit-code 1 2>&1 && app holds $Q 1
+…: worker -q task_queue-b dead replay --exit-code 1 --dead-letter-queue task_queue.dead
+$ app publish '' $Q.dead nameless && worker dead replay && app holds $Q 2
+$ worker dead replay --id shared && app holds $Q 3 && worker delete --yes -q $Q-b
+");
+}
