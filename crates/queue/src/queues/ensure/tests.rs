@@ -131,7 +131,12 @@ fn only_an_argument_with_a_reason_rules_out_prefetching() {
         ("x-new", "5", false),
     ] {
         let exchange = differs("x-dead-letter-exchange", "failed");
-        let replies = vec![Ok(()), exchange, differs(argument, value), Ok(())];
+        let mut replies = vec![Ok(()), exchange, differs(argument, value)];
+        // An unknown argument ends the search.
+        if argument != "x-new" {
+            replies.push(Ok(()));
+        }
+
         let (_, known) = request(&Destination::Work, replies);
         assert_eq!(
             known.unwrap().allows_prefetching(),
