@@ -7,6 +7,7 @@ use crate::connection::Subscription;
 use crate::core::Input;
 use std::time::{Duration, Instant};
 use wq_base::Fault;
+use wq_queue::queues::describe_wait_for_owner;
 
 /// How often the worker looks for the queue. The broker logs an error each time.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -26,8 +27,11 @@ impl EventLoop<'_> {
 
     pub(super) fn start_awaiting_queue(&mut self) {
         if !self.awaits_queue() {
-            self.reporter
-                .warn_always(&self.config.queue.describe_wait_for_owner());
+            let mut text = describe_wait_for_owner(self.config.queue.name.as_str());
+            if !self.config.core.is_simulated {
+                text.push_str(". A retry that is due meanwhile arrives minutes later, even if the job seems finished");
+            }
+            self.reporter.warn_always(&text);
         }
         self.queue_missed_at = Some(Instant::now());
     }

@@ -19,10 +19,8 @@ use wq_queue::queues::{Auxiliary, QueueName};
 pub trait Caller {
     const AWAITS_US: AwaitsUs = |_| false;
 
-    /// Whether a deleted work queue counts as empty, instead of being an error.
-    fn accepts_deleted_queue(&self) -> bool {
-        false
-    }
+    /// Whether a deleted work queue counts as empty while it has workers, instead of being an error.
+    fn accepts_deleted_queue(&self) -> bool;
 
     fn warn(&self, text: &str);
 

@@ -165,7 +165,7 @@ impl Counter {
         match work_counts {
             Ok(counts) => snapshot.work = counts,
             Err(fault) if fault.is_unavailable() => snapshot.work_fault = Some(fault),
-            Err(fault) if fault.kind == Kind::Queue && self.accepts_deleted_queue => {}
+            Err(fault) if fault.kind == Kind::Queue && self.is_awaited(connection) => {}
             Err(fault) => return Err(fault),
         }
 
@@ -177,6 +177,16 @@ impl Counter {
         // `count_dead` has stored its total in the snapshot. Only its error, a lost connection, is left to handle.
         dead_result?;
         Ok(snapshot)
+    }
+
+    /// Whether the missing work queue counts as empty, because a worker waits for its owner to declare it again.
+    fn is_awaited(&self, connection: &Connection) -> bool {
+        let workers_in = |list: Auxiliary| match inspect_briefly(connection, &list.name(&self.work))
+        {
+            Ok(Some(counts)) => counts.consumers,
+            Ok(None) | Err(_) => 0,
+        };
+        self.accepts_deleted_queue && workers_in(Auxiliary::Roster) > workers_in(Auxiliary::Paused)
     }
 }
 

@@ -106,7 +106,7 @@ impl Observer {
         self.counter.delays.allow_sweep();
     }
 
-    /// Lets a deleted work queue count as empty.
+    /// Lets a deleted work queue count as empty while it has workers.
     pub(crate) fn accept_deleted_queue(&mut self) {
         self.counter.accepts_deleted_queue = true;
     }

@@ -88,3 +88,10 @@ impl KnownQueue {
         }
     }
 }
+
+/// Explains why `queue` is not created again. See [`KnownQueue::has_other_owner`].
+pub fn describe_wait_for_owner(queue: &str) -> String {
+    format!(
+        "queue `{queue}` is gone, and had a type or arguments of its own; waiting for its owner to declare it again"
+    )
+}

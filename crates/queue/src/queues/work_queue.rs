@@ -27,14 +27,6 @@ pub struct WorkQueue {
 }
 
 impl WorkQueue {
-    /// Explains why the queue is not created again. See [`KnownQueue::has_other_owner`].
-    pub fn describe_wait_for_owner(&self) -> String {
-        format!(
-            "queue `{}` was deleted, and had a type or arguments of its own; waiting for its owner to declare it again",
-            self.name
-        )
-    }
-
     /// Returns the arguments for declaring the queue.
     pub fn arguments(&self) -> QueueArguments {
         let mut arguments = QueueArguments::default();

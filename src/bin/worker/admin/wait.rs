@@ -51,6 +51,10 @@ struct Wait<'a> {
 impl Caller for Wait<'_> {
     const AWAITS_US: AwaitsUs = barrier::awaits_us;
 
+    fn accepts_deleted_queue(&self) -> bool {
+        !terms::is_job()
+    }
+
     fn warn(&self, text: &str) {
         self.report.warn(text);
     }

@@ -39,7 +39,7 @@ $ remove() { await Received log && app delete $Q && await 'waiting for its owner
 $ start --exit-when-empty && remove && wait $! && own
 $ start --idle-timeout=1s && remove && wait $! && own
 $ start --until-done && remove && wait $! && own
-$ start && remove && worker stop && wait $! && own
+$ start && remove && worker wait && worker stop && wait $! && own
 ");
 }
 
@@ -80,5 +80,16 @@ $ worker pause; echo $?; worker cancel a; echo $?
 $ worker delete --yes 2>&1 | grep -c 'keeping exchange'
 2
 $ app publish $Q.cancelled key a && app publish $Q.control '' b && app holds $Q-b 2 && app delete $Q-b
+");
+}
+
+#[test]
+#[ignore = "needs pika"]
+fn a_dead_letter_waits_for_the_owner_of_its_queue() {
+    replay_for_both_types("
+$ app queue $Q-failed $TYPE x-message-ttl=3600000 && new_task a
+$ worker --retries 0 --max-tasks 2 --dead-letter-queue $Q-failed -- false &> log & await 'dead letter' log
+$ app holds $Q-failed 1 && app delete $Q-failed && new_task b && await 'waiting for its owner' log
+$ app queue $Q-failed $TYPE x-message-ttl=7200000 && wait $! && app holds $Q-failed 1 && app delete $Q-failed
 ");
 }

@@ -5,7 +5,10 @@ use super::connection::ConnectionPhase;
 use super::io::{Content, DeclaredBy, Notice, PublisherAction, Scope};
 use super::route::{QueueState, Route, WORK_ROUTE};
 use super::throttle::Refusal;
-use crate::queues::{Declare, Destination, KnownQueue, NEW_QUEUE_SYNC_TIME, Stop, Thoroughness};
+use crate::queues::{
+    Declare, Destination, KnownQueue, NEW_QUEUE_SYNC_TIME, Stop, Thoroughness,
+    describe_wait_for_owner,
+};
 use std::ops::Range;
 use std::time::Instant;
 use wq_base::refusal::{Mismatch, is_missing, names_queue};
@@ -71,11 +74,8 @@ impl<P: Content> Core<P> {
     /// requests to the broker. Each call reruns the whole declaring procedure against the stored replies. The first
     /// request that has no reply yet is queued for sending.
     pub(super) fn advance_declaration(&mut self, index: usize, now: Instant) {
-        let first_reply = self.routes[index].replies.first();
-        let is_missing =
-            matches!(first_reply, Some(Err(fault)) if self.is_work_queue_missing(fault));
-        if is_missing && self.has_other_owner(index) {
-            let text = self.config.work.describe_wait_for_owner();
+        if self.routes[index].is_missing() && self.has_other_owner(index) {
+            let text = describe_wait_for_owner(&self.routes[index].queue);
             return self.on_declare_failed(index, &Fault::new(Kind::Unavailable, text), now);
         }
 
@@ -105,9 +105,17 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Whether the queue of `self.routes[index]` is a work queue that this publisher must not create again.
+    /// Whether this publisher must not create the queue of `self.routes[index]` again.
     pub(super) fn has_other_owner(&self, index: usize) -> bool {
-        index == WORK_ROUTE && self.work_queue.has_other_owner(&self.config.work)
+        let work = &self.config.work;
+        let route = &self.routes[index];
+
+        let is_named_by_user = match &route.actual {
+            Destination::Work => true,
+            Destination::Dead(name) => *name != work.name.dead_letters(),
+            Destination::Delay(_) | Destination::Reply(_) | Destination::Results(_) => false,
+        };
+        is_named_by_user && route.known.has_other_owner(work)
     }
 
     /// Handles the reply to the declare request `number`.
@@ -124,11 +132,8 @@ impl<P: Content> Core<P> {
 
     /// Lets messages be published to `self.routes[index]`, whose queue is now known to exist.
     fn on_declared(&mut self, index: usize, queue: &KnownQueue, now: Instant) {
-        if index == WORK_ROUTE {
-            self.work_queue = queue.clone();
-        }
-
         let route = &mut self.routes[index];
+        route.known = queue.clone();
         route.replies.clear();
         route.state = if queue.is_declared {
             QueueState::Ready

@@ -44,7 +44,7 @@ pub use refusals::describe;
 pub use throttle::{Refusal, Size};
 pub use timeouts::STALL_TIMEOUT;
 
-use crate::queues::{KnownQueue, Thoroughness};
+use crate::queues::Thoroughness;
 use connection::ConnectionState;
 use entry::Entry;
 use in_flight::InFlight;
@@ -78,8 +78,6 @@ pub struct Core<P: 'static> {
     checked_at: Option<Instant>,
     /// How a queue is checked before the first publish to it: only for its existence, or also for its arguments.
     care: Thoroughness,
-    /// What the latest declaration has revealed about the work queue.
-    work_queue: KnownQueue,
     has_warned_of_copies: bool,
     /// The number of the latest request to declare a queue. The numbers match replies to requests.
     last_request: u64,
@@ -104,7 +102,6 @@ impl<P: Content> Core<P> {
                 DeclaredBy::Publisher(care) => care,
                 DeclaredBy::Consumer => Thoroughness::Thorough,
             },
-            work_queue: KnownQueue::default(),
             has_warned_of_copies: false,
             last_request: 0,
             outbox: VecDeque::new(),

@@ -4,12 +4,13 @@ use super::entry::Entry;
 use super::io::{Config, Content, DeclaredBy};
 use super::suspicion::Suspicion;
 use super::throttle::{Refusal, Throttle};
-use crate::queues::{Declare, Destination};
+use crate::queues::{Declare, Destination, KnownQueue};
 use std::collections::VecDeque;
 use std::ops::{Index, IndexMut};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use wq_base::Fault;
+use wq_base::refusal::is_missing;
 
 /// The declaration state of a destination's queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +37,8 @@ pub(super) struct Route<P> {
     /// The name of the destination's queue. It is empty if the destination is a `reply_to` address.
     pub(super) queue: Arc<str>,
     pub(super) state: QueueState,
+    /// What the latest declaration has revealed about the queue.
+    pub(super) known: KnownQueue,
     /// The broker's replies so far to the series of requests that is declaring the queue.
     pub(super) replies: Vec<Result<(), Fault>>,
     /// Whether to declare the queue even if no message is waiting.
@@ -63,6 +66,16 @@ impl<P> Route<P> {
     /// Whether the queue exists and publishing to it is not paused.
     fn is_open(&self, now: Instant) -> bool {
         self.is_ready() && self.throttle.is_open(now)
+    }
+
+    /// Whether the current declaration has found the queue missing.
+    pub(super) fn is_missing(&self) -> bool {
+        let Some(Err(fault)) = self.replies.first() else {
+            return false;
+        };
+        fault
+            .reply()
+            .is_some_and(|reply| is_missing(reply, &self.queue))
     }
 
     pub(super) fn is_requested(&self) -> bool {
@@ -296,6 +309,7 @@ fn route<P>(to: Destination, config: &Config) -> Route<P> {
         queue: to.queue(&config.work.name).into(),
         state: initial_state(&to, config),
         to,
+        known: KnownQueue::default(),
         replies: Vec::new(),
         declare_wanted: false,
         waiting: VecDeque::new(),

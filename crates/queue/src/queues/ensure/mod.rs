@@ -77,7 +77,8 @@ fn ensure_dead_letter_queue(
         let Some(refusal) = try_declare(request, name, mode)? else {
             return Ok(KnownQueue {
                 may_be_unsynced: is_new && tried_type == QueueType::Quorum,
-                ..KnownQueue::unverified()
+                is_declared: true,
+                ..KnownQueue::default()
             });
         };
 
