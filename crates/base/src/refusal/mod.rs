@@ -27,7 +27,7 @@ impl Mismatch {
 
         let (_, current) = text.rsplit_once(" but current is ").unwrap_or_default();
         let current = match current.split_once('\'') {
-            Some((_, value)) => value.split_once('\'').map_or("", |(value, _)| value),
+            Some((_, value)) => before_closing_quote(value),
             None if current.ends_with("...") => "",
             None => current,
         };
@@ -38,6 +38,14 @@ impl Mismatch {
             current: current.trim().to_owned(),
         })
     }
+}
+
+/// Returns the value at the start of `text`, which may itself contain quotes, or nothing if its end is cut off.
+fn before_closing_quote(text: &str) -> &str {
+    let parts = text
+        .rsplit_once("' of type")
+        .or_else(|| text.rsplit_once('\''));
+    parts.map_or("", |(value, _)| value)
 }
 
 /// Whether `reply` reports that `queue` does not exist.

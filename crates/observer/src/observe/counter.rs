@@ -317,7 +317,10 @@ pub fn work_queue(connection: &Connection, name: &QueueName) -> Result<Declared,
 
 fn unverified_work_queue(connection: &Connection, name: &QueueName) -> Result<Declared, Fault> {
     inspect_briefly(connection, name.as_str())?.ok_or_else(|| {
-        let text = format!("queue `{name}` does not exist; the next new_task or worker creates it");
+        let text = format!(
+            "queue `{name}` does not exist; the next new_task or worker creates it, so let an \
+             application that owns it declare it first"
+        );
         Fault::new(Kind::Queue, text)
     })
 }

@@ -58,3 +58,32 @@ $ new_task --confirm-timeout 3s --each a b c 2>&1 | grep -c 'copy.*--max-backlog
 1
 ");
 }
+
+#[test]
+#[ignore = "needs pika"]
+fn a_replay_leaves_room_for_the_retries_of_its_tasks() {
+    replay_for_both_types(
+        r"
+$ app queue $Q $TYPE x-max-length=6 x-dead-letter-exchange=it\'s && app queue $Q.dead && app publish '' $Q.dead $(seq 18)
+$ worker --circuit-breaker off -- sh -c '[ $TASK_ATTEMPT = 2 ] && sleep 0.1 && echo >> ran' &> log & await Waiting log
+$ worker dead replay && worker wait && wc -l < ran
+18
+",
+    );
+}
+
+#[test]
+#[ignore = "needs pika"]
+fn a_waiting_replay_stops_if_the_owner_lowers_the_limit() {
+    replay(
+        &mut shell(),
+        "
+$ app queue $Q x-max-length=8 && app queue $Q.dead && app publish '' $Q.dead $(seq 30)
+$ worker -- sleep 600 &> log & await Waiting log
+$ worker dead replay &> said & await 'make room' said
+$ kill -STOP $! && app delete $Q && app queue $Q x-max-length=1 && kill -CONT $! && wait $!
+[exit 75]
+$ app holds $Q.dead 22
+",
+    );
+}

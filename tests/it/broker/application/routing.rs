@@ -89,3 +89,13 @@ $ app publish '' $Q.dead nameless && worker dead replay && app holds $Q 2
 $ worker dead replay --id shared && app holds $Q 3 && worker delete --yes -q $Q-b
 ");
 }
+
+#[test]
+#[ignore = "needs pika"]
+fn an_auxiliary_queue_is_not_another_work_queue() {
+    replay(&mut shell(), "
+$ new_task -q $Q-b --delay 50ms a && app holds $Q-b 1 && worker dead replay --dead-letter-queue $Q-b && app holds $Q 1
+$ worker --retries 0 --max-tasks 1 -- false && worker -q $Q.dead --dead-letter-queue $Q-b --retries 0 --max-tasks 1 -- false
+$ worker dead replay --dead-letter-queue $Q-b && app holds $Q 1 && worker delete --yes -q $Q-b
+");
+}

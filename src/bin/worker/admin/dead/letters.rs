@@ -50,6 +50,7 @@ impl Scope<'_> {
     /// Whether `letter` came from another work queue. Several work queues may share one dead-letter queue.
     fn is_foreign(&self, letter: &Letter) -> bool {
         let origin = letter.task.properties.header(headers::QUEUE);
+        let origin = origin.or_else(|| other_queue(&letter.task, self.work, self.queue));
         origin.is_some_and(|origin| origin != self.work.as_str())
     }
 }

@@ -18,6 +18,7 @@ mod owner;
 mod pending;
 mod replay;
 mod room;
+mod room_watch;
 mod session;
 mod summary;
 

@@ -21,16 +21,22 @@ pub(super) fn other_queue(
     queues.extend(deaths(properties).into_iter().map(|death| death.queue));
     queues.extend(properties.header("x-first-death-queue"));
 
-    // A worker that consumes the dead letters themselves records their queue.
-    queues.retain(|queue| queue != dead_letters.as_str());
+    // These queues say nothing about a letter's owner.
+    queues.retain(|queue| queue != dead_letters.as_str() && !is_delay_queue(queue));
 
     let is_wanted = |queue: &String| {
-        queue == work.as_str() || Auxiliary::DeadLetters.name(queue) == dead_letters.as_str()
+        queue == work.as_str()
+            || queue == work.dead_letters().as_str()
+            || Auxiliary::DeadLetters.name(queue) == dead_letters.as_str()
     };
     if queues.iter().any(is_wanted) {
         return None;
     }
     queues.into_iter().next()
+}
+
+fn is_delay_queue(queue: &str) -> bool {
+    Auxiliary::possible_owners(queue).any(|work| Auxiliary::delay_of(queue, work).is_some())
 }
 
 /// Prints how many dead letters were `left` for each other queue, and the line that replays them there.
@@ -49,6 +55,14 @@ pub(super) fn warn_of_left(
     }
     let subcommand = words.join(" ");
 
+    // With this queue's own dead-letter queue, the printed line is a deliberate move.
+    let work = &config.queue.name;
+    let purpose = if config.dead_letters == work.dead_letters() {
+        format!("to replay there, but only while `{work}` has no letters, which would move too")
+    } else {
+        "to replay there".to_owned()
+    };
+
     for (queue, count) in left {
         let letters = counted((*count).into(), "dead letter");
         let text = format!("left {letters} of queue `{}`", escape(queue.as_bytes()));
@@ -61,9 +75,9 @@ pub(super) fn warn_of_left(
         // `--quiet` prints only the warning's own line.
         let hint = queue.dead_letter_hint(&config.dead_letters, &subcommand);
         if report.is_quiet() {
-            report.warn_always(&format!("{text}; to replay there: {hint}"));
+            report.warn_always(&format!("{text}; {purpose}: {hint}"));
         } else {
-            report.warn(&format!("{text}; to replay there:"));
+            report.warn(&format!("{text}; {purpose}:"));
             report.line_on_stderr(&format!("  {hint}"));
         }
     }

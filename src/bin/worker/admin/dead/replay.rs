@@ -3,7 +3,8 @@
 use super::letter::{Copies, Letter, Selection, emit};
 use super::letters::{Letters, Purpose};
 use super::other_queues::warn_of_left;
-use super::room::{Admission, Room};
+use super::room::Admission;
+use super::room_watch::RoomWatch;
 use super::session::Session;
 use crate::admin::config::Config;
 use crossbeam_channel::Receiver;
@@ -11,7 +12,6 @@ use serde_json::json;
 use std::convert::Infallible;
 use std::time::{Duration, Instant, SystemTime};
 use wq_amqp::AckToken;
-use wq_amqp::connector::RetryFor;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, counted, is_interrupted};
 use wq_queue::publisher::core::{
@@ -31,9 +31,6 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);
 /// tasks may be in both the work queue and the dead-letter queue.
 const WINDOW: usize = 1000;
 
-/// How often a full work queue is counted.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
 /// Sends the selected dead letters to the work queue again, with their attempt counts reset.
 /// Duplicates of a dead letter are sent only once.
 ///
@@ -46,7 +43,7 @@ pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Re
         return letters.finish(report);
     }
 
-    let mut replay = Replay::new(config, &session, letters, report);
+    let mut replay = Replay::new(config, letters, session.watch_room(report), report);
 
     // The publisher pulls the dead letters from `replay`, which acknowledges each once its task is confirmed.
     let mut core = Core::new(publisher_config(config.queue.clone()), Instant::now());
@@ -96,15 +93,12 @@ struct Counts {
     published: u64,
     confirmed: u64,
     duplicates: u64,
-    /// How often a task had to wait for room.
-    holds: u64,
 }
 
 /// The state of `worker dead replay`. It passes dead letters to the publisher as tasks, and
 /// acknowledges each dead letter once its task is confirmed.
 struct Replay<'a> {
     config: &'a Config,
-    session: &'a Session<'a>,
     report: &'a mut Report,
     letters: Letters<'a>,
     /// The dead letters that are fetched but not yet sent. `None` once no more are to be sent.
@@ -114,9 +108,10 @@ struct Replay<'a> {
     to_acknowledge: Vec<AckToken>,
     counts: Counts,
     /// The room in a bounded work queue.
-    room: Option<Room>,
+    watch: Option<RoomWatch<'a>>,
     /// The task that waits for room.
     held: Option<Replayed>,
+    has_waited: bool,
     /// The first error that kept a dead letter from being replayed.
     fault: Option<Fault>,
 }
@@ -124,23 +119,23 @@ struct Replay<'a> {
 impl<'a> Replay<'a> {
     fn new(
         config: &'a Config,
-        session: &'a Session<'a>,
         letters: Letters<'a>,
+        watch: Option<RoomWatch<'a>>,
         report: &'a mut Report,
     ) -> Self {
         // Start with an empty batch, so that the first `tick` fetches dead letters.
         let empty_batch = Vec::new().into_iter();
         Self {
             config,
-            session,
             report,
             letters,
             unsent: Some(empty_batch),
             copies: Copies::default(),
             to_acknowledge: Vec::new(),
             counts: Counts::default(),
-            room: session.room_in_work_queue(),
+            watch,
             held: None,
+            has_waited: false,
             fault: None,
         }
     }
@@ -171,7 +166,7 @@ impl<'a> Replay<'a> {
 
     /// Passes `payload` to the publisher `core` if it fits into the work queue.
     fn send_or_hold(&mut self, payload: Replayed, core: &mut Core<Replayed>, now: Instant) {
-        let room = self.room.as_mut();
+        let room = self.watch.as_mut().map(|watch| &mut watch.room);
         match room.map_or(Admission::Now, |room| room.admit(&payload.task)) {
             Admission::Now => {
                 self.counts.published += 1;
@@ -182,17 +177,7 @@ impl<'a> Replay<'a> {
                 };
                 core.handle(Input::Message(message), now);
             }
-            Admission::Later => {
-                self.held = Some(payload);
-                self.counts.holds += 1;
-                if self.counts.holds == 1 {
-                    let text = format!(
-                        "queue `{}` is full; waiting for workers to make room",
-                        self.config.queue.name
-                    );
-                    self.letters.with_bar_hidden(|| self.report.note(&text));
-                }
-            }
+            Admission::Later => self.held = Some(payload),
             Admission::Never => {
                 let text =
                     "tasks that are larger than the queue's `x-max-length-bytes` stay dead letters";
@@ -202,21 +187,19 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Counts the work queue, and sends the held task if it fits now. All earlier tasks must be confirmed.
+    /// Sends the held task if it fits now. All earlier tasks must be confirmed.
     fn look_for_room(&mut self, core: &mut Core<Replayed>) -> Result<(), Fault> {
-        self.config.sleep_until(Instant::now() + POLL_INTERVAL)?;
-        let timeout = match self.config.connector.retry_for {
-            RetryFor::AtMost(limit) => limit.max(CONFIRM_TIMEOUT),
-            RetryFor::Forever => Duration::MAX,
-        };
-
-        if let Some(room) = &mut self.room {
-            if let Some(counts) = self.session.count_work_queue()? {
-                room.on_counts(counts);
-            }
-            room.ensure_progress(timeout, Instant::now())?;
+        if !std::mem::replace(&mut self.has_waited, true) {
+            let text = format!(
+                "queue `{}` is full; waiting for workers to make room",
+                self.config.queue.name
+            );
+            self.letters.with_bar_hidden(|| self.report.note(&text));
         }
 
+        if let (Some(watch), Some(held)) = (&mut self.watch, &self.held) {
+            watch.update(&held.task)?;
+        }
         if let Some(payload) = self.held.take() {
             self.send_or_hold(payload, core, Instant::now());
         }

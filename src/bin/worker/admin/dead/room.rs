@@ -26,7 +26,7 @@ pub(super) enum Admission {
 }
 
 pub(super) struct Room {
-    bounds: Bounds,
+    pub bounds: Bounds,
     counts_properties: bool,
     /// The tasks at the latest count, plus those admitted since.
     waiting: u64,
@@ -34,7 +34,7 @@ pub(super) struct Room {
     sizes: BinaryHeap<Reverse<u64>>,
     bytes: u64,
     /// Whether half of the queue stays free. A replay that kept the queue full would make it drop a task for each
-    /// retry, and for each task of another sender.
+    /// task of another sender.
     leaves_half: bool,
     /// While the replay waits: the lowest count so far, and when it was first seen.
     shortest: Option<(u64, Instant)>,
@@ -66,8 +66,7 @@ impl Room {
         })
     }
 
-    /// Reserves room for `task`, if it fits now.
-    pub(super) fn admit(&mut self, task: &Task) -> Admission {
+    pub(super) fn judge(&self, task: &Task) -> Admission {
         let size = self.size_of(task);
         if self.bounds.bytes.is_some_and(|limit| size > limit) {
             return Admission::Never;
@@ -78,12 +77,20 @@ impl Room {
         if is_too_long || is_too_large {
             return Admission::Later;
         }
-
-        self.waiting += 1;
-        self.bytes += size;
-        self.sizes.push(Reverse(size));
-        self.shortest = None;
         Admission::Now
+    }
+
+    /// Reserves room for `task`, if it fits now.
+    pub(super) fn admit(&mut self, task: &Task) -> Admission {
+        let admission = self.judge(task);
+        if admission == Admission::Now {
+            let size = self.size_of(task);
+            self.waiting += 1;
+            self.bytes += size;
+            self.sizes.push(Reverse(size));
+            self.shortest = None;
+        }
+        admission
     }
 
     fn size_of(&self, task: &Task) -> u64 {

@@ -3,7 +3,7 @@
 use super::cursor::Cursor;
 use super::letter::Selection;
 use super::letters::{Letters, Purpose, Scope};
-use super::room::Room;
+use super::room_watch::RoomWatch;
 use crate::admin::config::Config;
 use std::time::{Duration, Instant, SystemTime};
 use wq_amqp::connector::{Connector, RetryFor};
@@ -11,7 +11,7 @@ use wq_amqp::{BrokerVersion, Channel, Connection, Declared, Properties};
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, jittered};
 use wq_observer::observe::readers;
-use wq_queue::queues::{Declare, Destination, QueueName, QueueType, inspect, inspect_briefly};
+use wq_queue::queues::{Declare, Destination, QueueName, QueueType, inspect};
 
 /// How long the connection stays open after a signal, so that the broker can confirm replayed tasks
 /// and the dead letters can be acknowledged or requeued.
@@ -169,26 +169,13 @@ impl<'a> Session<'a> {
             || (may_declare && self.connection.share().channel().is_ok_and(is_classic))
     }
 
-    /// Returns the room in the work queue, if that is known to be limited.
-    /// An error is ignored, because it recurs when the publisher declares the queue.
-    pub(super) fn room_in_work_queue(&self) -> Option<Room> {
-        let work = &self.config.queue;
-        if work.declare == Declare::No {
-            return None;
-        }
-
-        let mut connection = self.connection.share();
-        let counts = inspect(&mut connection, work.name.as_str()).ok()??;
-        let (_, known) = work.open(&mut connection).ok()?;
-        Room::new(&known, counts, connection.version())
-    }
-
-    /// Returns the counts of the work queue, or `None` if it is missing or cannot be counted at present.
-    pub(super) fn count_work_queue(&self) -> Result<Option<Declared>, Fault> {
-        match inspect_briefly(&self.connection, self.config.queue.name.as_str()) {
-            Err(fault) if fault.is_unavailable() => Ok(None),
-            counts => counts,
-        }
+    pub(super) fn watch_room(&self, report: &Report) -> Option<RoomWatch<'a>> {
+        RoomWatch::open(
+            self.config,
+            self.connection.share(),
+            &self.connector,
+            report,
+        )
     }
 
     pub(super) fn has_readers(&self) -> Result<bool, Fault> {
