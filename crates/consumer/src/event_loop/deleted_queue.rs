@@ -29,7 +29,10 @@ impl EventLoop<'_> {
         if !self.awaits_queue() {
             let mut text = describe_wait_for_owner(self.config.queue.name.as_str());
             if !self.config.core.is_simulated {
-                text.push_str(". A retry or delayed task that is due meanwhile arrives minutes later, even if the job seems finished");
+                text.push_str(
+                    ". A retry or delayed task that is due meanwhile arrives minutes later, \
+                     even if the job seems finished",
+                );
             }
             self.reporter.warn_always(&text);
         }

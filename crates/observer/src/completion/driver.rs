@@ -22,6 +22,9 @@ pub trait Caller {
     /// Whether a deleted work queue counts as empty while it has workers, instead of being an error.
     fn accepts_deleted_queue(&self) -> bool;
 
+    /// Gets the final `snapshot`, while the `connection` that has observed it is still open.
+    fn on_finished(&self, _snapshot: &Snapshot, _connection: &mut Connection) {}
+
     fn warn(&self, text: &str);
 
     /// Warns even under `--quiet`.
@@ -99,6 +102,10 @@ pub fn await_verdict<C: Caller>(
             Step::NoteHold(lifetime) => driver.add_hold_notice(lifetime),
             Step::Mark => driver.add_marker(),
             Step::End(verdict) => {
+                if let (Ok(snapshot), Some(connection)) = (&verdict, driver.poller.connection()) {
+                    caller.on_finished(snapshot, connection);
+                }
+
                 // Dropping either value closes a connection, which takes a round trip, so drop both at once.
                 concurrently(|| drop(driver.poller), || drop(driver.observer));
                 return verdict;

@@ -28,6 +28,10 @@ impl<'a> Poller<'a> {
         }
     }
 
+    pub(crate) fn connection(&mut self) -> Option<&mut Connection> {
+        self.connection.current()
+    }
+
     /// Returns what has happened to the connection since the last call.
     pub(crate) fn take_disruption(&mut self) -> Disruption {
         std::mem::take(&mut self.disruption)

@@ -5,6 +5,7 @@ use super::dead::describe_ages;
 use super::stats_poller::StatsPoller;
 use serde_json::json;
 use std::time::{Duration, Instant};
+use wq_amqp::Connection;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, counted, terms};
 use wq_observer::completion::core::{ActiveSenders, Completion, OnUnknown, Role};
@@ -55,6 +56,23 @@ impl Caller for Wait<'_> {
         !terms::is_job()
     }
 
+    /// Warns if the broker may hold retries that a full queue has refused. The queue of a `worker run` has no bounds.
+    fn on_finished(&self, snapshot: &Snapshot, connection: &mut Connection) {
+        if snapshot.delays.found.is_empty() || terms::is_job() {
+            return;
+        }
+        let Some(bounds) = Bounds::read(connection, &self.config.queue) else {
+            return;
+        };
+
+        if let Some(text) = bounds.hidden_tasks(&self.config.queue.name) {
+            self.warn_always(&format!(
+                "{text}, and deliver it many minutes later; {}",
+                bounds.advice()
+            ));
+        }
+    }
+
     fn warn(&self, text: &str) {
         self.report.warn(text);
     }
@@ -98,7 +116,6 @@ fn finish(
     report: &mut Report,
 ) -> Result<(), Fault> {
     warn_of_unsent_input(snapshot, report);
-    warn_of_hidden_tasks(config, snapshot, report);
 
     let dead = snapshot.dead;
     let queue = &config.queue.name;
@@ -145,32 +162,6 @@ fn warn_of_unsent_input(snapshot: &Snapshot, report: &Report) {
         0 => latest.to_string(),
         others => format!("{latest}, like {}", counted(others, "earlier list")),
     });
-}
-
-/// Warns if the broker may hold retries that a full queue has refused. The queue of a `worker run` has no bounds.
-fn warn_of_hidden_tasks(config: &Config, snapshot: &Snapshot, report: &Report) {
-    if snapshot.delays.found.is_empty() || terms::is_job() {
-        return;
-    }
-    let Some(bounds) = read_bounds(config) else {
-        return;
-    };
-
-    if let Some(text) = bounds.hidden_tasks(&config.queue.name) {
-        report.warn_always(&format!(
-            "{text}, and deliver it many minutes later; {}",
-            bounds.advice()
-        ));
-    }
-}
-
-fn read_bounds(config: &Config) -> Option<Bounds> {
-    let mut connection = config.connector.without_retries().connect().ok()?;
-    connection.hide_latency();
-
-    let bounds = Bounds::read(&mut connection, &config.queue);
-    let _ = connection.close();
-    bounds
 }
 
 /// Returns the clause about the `dead` letters that follows "the queue is idle".

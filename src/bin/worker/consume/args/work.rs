@@ -30,7 +30,8 @@ const ACK_MODES: Choices<Ack> = Choices(&[
     (
         Ack::Never,
         "never",
-        "Never: the broker's memory grows, and the tasks are requeued when the worker exits. A quorum queue may discard a task that is requeued over 20 times",
+        "Never: the broker's memory grows, and the tasks are requeued when the worker exits. A quorum \
+         queue may discard a task that is requeued over 20 times",
     ),
 ]);
 
