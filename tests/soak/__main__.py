@@ -1,6 +1,6 @@
 """Both commands under fire on real brokers: many short jobs, each checked against the rules in ledger.py,
 pauses.py, bad_hosts.py, ordinary.py, runs.py, hosts.py, crashes.py, lists.py, directories.py, transfer.py,
-power_cuts.py and unequal_hosts.py. scripts/soak says how to use it."""
+power_cuts.py, unequal_hosts.py and applications.py. scripts/soak says how to use it."""
 
 import argparse
 import itertools
@@ -17,6 +17,7 @@ import traceback
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
+import applications
 import bad_hosts
 import crashes
 import evidence
@@ -151,6 +152,7 @@ class Soak:
         self.run_jobs_without_faults(bad_host_jobs)
         if bad_host_jobs:
             unequal_hosts.run(self)
+            applications.run(self)
         self.print_figures(happened)
 
     def print_figures(self, happened):
@@ -178,6 +180,7 @@ parser.add_argument("--seed", type=int, default=int(time.time()))
 parser.add_argument("--cluster", action="store_true")
 parser.add_argument("--power-cuts", type=int)
 parser.add_argument("--unequal-hosts", action="store_true")
+parser.add_argument("--applications", action="store_true")
 parser.add_argument("--sabotage", action="store_true")
 arguments = parser.parse_args()
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
@@ -187,6 +190,9 @@ try:
         soak.run(trouble.acts, plan.cluster_job, lanes=1)
     elif arguments.unequal_hosts:
         unequal_hosts.run(soak)
+        soak.print_figures({})
+    elif arguments.applications:
+        applications.run(soak)
         soak.print_figures({})
     elif arguments.power_cuts:
         power_cuts.run(soak, arguments.power_cuts)
