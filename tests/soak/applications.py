@@ -109,9 +109,12 @@ class Application:
         """Changes an argument of the idle `queue`. A worker that declares the queue during its deletion would create
         it, as the manual says, so the worker gets time to settle first."""
         time.sleep(1)
+
+        # RabbitMQ 3.10 does not cancel the consumers of a quorum queue that is declared again at once.
+        shortest_gap = 0.5 if self.queue_type == "quorum" else 0
         with self.channel() as channel:
             channel.queue_delete(queue)
-            time.sleep(self.random.choice([0, 0.5, 3]))
+            time.sleep(self.random.choice([shortest_gap, 1, 3]))
             self.versions[queue] += 1
             self.create(channel, queue)
 
