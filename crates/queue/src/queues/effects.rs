@@ -3,6 +3,7 @@
 use super::existing::{EXPIRIES, LENGTH_LIMITS, OVERFLOW, PRIORITY, SINGLE_CONSUMER};
 use super::queue_type::QueueType;
 use super::work_queue::{Declare, KnownQueue, WorkQueue};
+use std::time::Duration;
 use wq_amqp::Argument;
 
 impl KnownQueue {
@@ -57,6 +58,11 @@ impl KnownQueue {
             return None;
         }
         self.limit("x-max-length")
+    }
+
+    /// Returns how long a task may wait in the queue before the broker drops it.
+    pub fn message_ttl(&self) -> Option<Duration> {
+        self.limit("x-message-ttl").map(Duration::from_millis)
     }
 
     /// Whether the broker deletes the queue once it has been unused for some time.

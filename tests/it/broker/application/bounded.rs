@@ -87,3 +87,18 @@ $ app holds $Q.dead 22
 ",
     );
 }
+
+#[test]
+#[ignore = "needs pika"]
+fn a_replay_does_not_take_expiry_for_the_progress_of_workers() {
+    replay_for_both_types(
+        "
+$ app queue $Q $TYPE x-max-length=6 x-message-ttl=1000 && app queue $Q.dead && app publish '' $Q.dead $(seq 30)
+$ worker -- sleep 600 &> log & await Waiting log
+$ worker dead replay 2>&1
+…`x-message-ttl`…
+[exit 75]
+$ app holds $Q.dead 24
+",
+    );
+}

@@ -191,7 +191,7 @@ impl<'a> Replay<'a> {
     fn look_for_room(&mut self, core: &mut Core<Replayed>) -> Result<(), Fault> {
         if !std::mem::replace(&mut self.has_waited, true) {
             let text = format!(
-                "queue `{}` is full; waiting for workers to make room",
+                "queue `{}` has a length limit; waiting for workers to make room",
                 self.config.queue.name
             );
             self.letters.with_bar_hidden(|| self.report.note(&text));

@@ -14,6 +14,10 @@ use wq_queue::task::Task;
 /// How long to wait for room in a queue without consumers. A worker may be starting, or replacing its consumer.
 const CONSUMER_GRACE: Duration = Duration::from_secs(1);
 
+/// How long a replay may go on waiting for room. The replay holds its letters unacknowledged, which the broker allows
+/// for 30 minutes by default.
+const MAX_WAIT: Duration = Duration::from_secs(25 * 60);
+
 /// The first RabbitMQ version whose quorum queues count a message's properties towards its size.
 const FIRST_COUNTING_PROPERTIES: BrokerVersion = (4, 0);
 
@@ -28,6 +32,7 @@ pub(super) enum Admission {
 pub(super) struct Room {
     pub bounds: Bounds,
     counts_properties: bool,
+    message_ttl: Option<Duration>,
     /// The tasks at the latest count, plus those admitted since.
     waiting: u64,
     /// The sizes of the admitted tasks that may still be waiting, the smallest first, and their sum.
@@ -57,6 +62,7 @@ impl Room {
         Some(Self {
             bounds,
             counts_properties: is_quorum && version >= FIRST_COUNTING_PROPERTIES,
+            message_ttl: queue.message_ttl(),
             waiting: counts.ready.into(),
             sizes: BinaryHeap::new(),
             bytes: 0,
@@ -122,6 +128,21 @@ impl Room {
         }
     }
 
+    /// Fails if a replay that has run for `elapsed` may not use any more room.
+    pub(super) fn ensure_time_left(&self, elapsed: Duration) -> Result<(), Fault> {
+        // Tasks that expire would look like the workers' progress, and the replay would destroy all letters.
+        let may_have_expired = self.message_ttl.is_some_and(|ttl| elapsed >= ttl);
+
+        let reason = if may_have_expired && self.bounds.overflow == Overflow::DropOldest {
+            "replayed tasks may be expiring under the queue's `x-message-ttl`"
+        } else if elapsed >= MAX_WAIT {
+            "the broker limits how long a replay may hold its letters"
+        } else {
+            return Ok(());
+        };
+        Err(stopped(reason))
+    }
+
     /// Fails if the queue has not become shorter for `timeout`, or sooner if it drops tasks and has no consumer.
     pub(super) fn ensure_progress(&mut self, timeout: Duration, now: Instant) -> Result<(), Fault> {
         let is_unattended = self.bounds.overflow == Overflow::DropOldest && !self.has_seen_consumer;
@@ -142,17 +163,24 @@ impl Room {
             return Ok(());
         }
 
-        let (argument, condition) = match (self.bounds.tasks, self.bounds.bytes) {
-            (_, None) => ("`x-max-length`", "has room"),
-            (None, Some(_)) => ("`x-max-length-bytes`", "is empty"),
-            (Some(_), Some(_)) => ("`x-max-length` or `x-max-length-bytes`", "is empty"),
+        let argument = match (self.bounds.tasks, self.bounds.bytes) {
+            (_, None) => "`x-max-length`",
+            (None, Some(_)) => "`x-max-length-bytes`",
+            (Some(_), Some(_)) => "`x-max-length` or `x-max-length-bytes`",
         };
-        let text = format!(
-            "more tasks could exceed the queue's {argument}, so the rest stay dead letters; replay them when the \
-             queue {condition}"
-        );
-        Err(Fault::new(Kind::NotAccepted, text))
+        Err(stopped(&format!(
+            "more tasks could exceed the queue's {argument}"
+        )))
     }
+}
+
+/// Builds the error of a replay that ends early for `reason`. A replay's first count includes only the waiting tasks,
+/// so the next replay is safe once no running or delayed task can come back.
+pub(super) fn stopped(reason: &str) -> Fault {
+    let text = format!(
+        "{reason}, so the rest stay dead letters; replay them when the queue's tasks are finished"
+    );
+    Fault::new(Kind::NotAccepted, text)
 }
 
 #[cfg(test)]
@@ -213,6 +241,16 @@ mod tests {
         assert_eq!(fill(&mut room, 3), 0);
         room.on_counts(counts(0));
         assert_eq!(fill(&mut room, 10), 1);
+    }
+
+    #[test]
+    fn a_replay_ends_before_the_broker_takes_its_letters_back() {
+        let room = room("x-max-length", 10, 10);
+        let has_time_after = |minutes: u64| {
+            room.ensure_time_left(Duration::from_secs(minutes * 60))
+                .is_ok()
+        };
+        assert!(has_time_after(24) && !has_time_after(25));
     }
 
     #[test]

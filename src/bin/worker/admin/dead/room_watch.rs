@@ -1,12 +1,12 @@
 //! Finds out from the broker and the workers whether a bounded queue has room for more of a replay.
 
-use super::room::{Admission, Room};
+use super::room::{Admission, Room, stopped};
 use crate::admin::config::Config;
 use std::time::{Duration, Instant};
 use wq_amqp::Connection;
 use wq_amqp::connector::{Connector, RetryFor};
 use wq_base::output::Report;
-use wq_base::{Fault, Kind, counted};
+use wq_base::{Fault, counted};
 use wq_observer::observe::Observer;
 use wq_queue::queues::{Bounds, Declare, Overflow, inspect};
 use wq_queue::task::Task;
@@ -20,6 +20,7 @@ pub(super) struct RoomWatch<'a> {
     config: &'a Config,
     connection: Connection,
     observer: Observer,
+    started_at: Instant,
     pub room: Room,
 }
 
@@ -56,6 +57,7 @@ impl<'a> RoomWatch<'a> {
             config,
             connection,
             observer,
+            started_at: Instant::now(),
             room,
         })
     }
@@ -68,6 +70,7 @@ impl<'a> RoomWatch<'a> {
             counted => counted?,
         }
 
+        self.room.ensure_time_left(self.started_at.elapsed())?;
         if self.room.judge(task) == Admission::Now {
             return self.ensure_same_bounds();
         }
@@ -105,9 +108,6 @@ impl<'a> RoomWatch<'a> {
         if current.map(limits) == Some(limits(self.room.bounds)) {
             return Ok(());
         }
-
-        let text =
-            "the queue's limits may have changed, so the rest stay dead letters; replay them again";
-        Err(Fault::new(Kind::NotAccepted, text))
+        Err(stopped("the queue's limits may have changed"))
     }
 }
