@@ -99,3 +99,20 @@ $ worker --retries 0 --max-tasks 1 -- false && worker -q $Q.dead --dead-letter-q
 $ worker dead replay --dead-letter-queue $Q-b && app holds $Q 1 && worker delete --yes -q $Q-b
 ");
 }
+
+#[test]
+#[ignore = "needs pika"]
+fn an_id_that_several_queues_share_selects_the_own_letter() {
+    replay(&mut shell(), "
+$ fail() { new_task -q $1 --id $2 $2 && worker -q $1 --dead-letter-queue $Q-failed --retries 0 --max-tasks 1 -- false; }
+$ fail $Q-b shared && fail $Q-b moved && fail $Q shared && fail $Q-c shared && fail $Q-b other
+$ worker dead replay --dead-letter-queue $Q-failed --id shared --id moved 2> said
+ [x] Replayed shared
+ [x] Replayed moved
+$ app holds $Q 2 && grep '^  worker' said | tee lines
+  worker -q task_queue-b dead replay --id=shared --dead-letter-queue task_queue-failed
+  worker -q task_queue-c dead replay --id=shared --dead-letter-queue task_queue-failed
+$ . ./lines && app holds $Q-b 1 && app holds $Q-c 1 && app holds $Q-failed 1
+$ worker delete --yes -q $Q-b && worker delete --yes -q $Q-c && app delete $Q-failed
+");
+}

@@ -2,8 +2,8 @@
 
 use super::cursor::Cursor;
 use super::letter::{Letter, Selection, failed_since};
-use super::other_queues::other_queue;
-use std::collections::BTreeMap;
+use super::other_queues::{Left, other_queue};
+use std::collections::{BTreeMap, HashSet};
 use std::time::SystemTime;
 use wq_amqp::{AckToken, Properties};
 use wq_base::output::Report;
@@ -17,7 +17,8 @@ use wq_queue::task::headers;
 pub(super) enum Purpose {
     Read,
     Remove,
-    /// Like `Remove`, but the letters of other work queues stay, unless they are selected by ID.
+    /// Like `Remove`, but a letter of another work queue stays, unless it is selected by an ID that no letter of this
+    /// work queue has. An exchange gives all its queues the same ID.
     Replay,
 }
 
@@ -39,12 +40,23 @@ impl Scope<'_> {
             .is_some_and(|began| failed_since(&letter.task, began))
     }
 
-    /// Returns the other work queue for which `letter` must be left, if any.
-    fn reserved_for(&self, letter: &Letter) -> Option<String> {
-        if self.purpose != Purpose::Replay || !self.selection.ids.is_empty() {
+    /// Returns the other work queue from which a replay would take `letter`, if any.
+    fn taken_from(&self, letter: &Letter) -> Option<String> {
+        if self.purpose != Purpose::Replay {
             return None;
         }
         other_queue(&letter.task, self.work, self.queue)
+    }
+
+    fn selects_by_id(&self) -> bool {
+        !self.selection.ids.is_empty()
+    }
+
+    /// Whether `letter` can be judged only once the IDs of the work queue's own letters are known.
+    fn postpones(&self, letter: &Letter) -> bool {
+        self.selects_by_id()
+            && self.selection.matches(&letter.task)
+            && self.taken_from(letter).is_some()
     }
 
     /// Whether `letter` came from another work queue. Several work queues may share one dead-letter queue.
@@ -64,8 +76,10 @@ struct Tally {
     too_new: u32,
     /// The number of selected dead letters that came from a different work queue, which shares this dead-letter queue.
     foreign: u32,
-    /// The numbers of dead letters that match the selection, but are left for their own work queues.
-    left: BTreeMap<String, u32>,
+    /// The dead letters that match the selection, but are left for their own work queues.
+    left: BTreeMap<String, Left>,
+    /// The selected IDs that letters of this work queue have.
+    own_ids: HashSet<String>,
 }
 
 impl Tally {
@@ -75,8 +89,7 @@ impl Tally {
         if !scope.selection.matches(&letter.task) {
             return false;
         }
-        if let Some(queue) = scope.reserved_for(letter) {
-            *self.left.entry(queue).or_default() += 1;
+        if self.leaves_for_other_queue(letter, scope) {
             return false;
         }
         if scope.is_too_new(letter) {
@@ -90,6 +103,27 @@ impl Tally {
         }
         true
     }
+
+    /// Returns whether the matching `letter` stays for another work queue, and counts it if so.
+    fn leaves_for_other_queue(&mut self, letter: &Letter, scope: &Scope<'_>) -> bool {
+        let selected_id = scope.selects_by_id().then(|| letter.task.id().to_owned());
+        let Some(queue) = scope.taken_from(letter) else {
+            self.own_ids.extend(selected_id);
+            return false;
+        };
+
+        let is_deliberate_move = selected_id
+            .as_ref()
+            .is_some_and(|id| !self.own_ids.contains(id));
+        if is_deliberate_move {
+            return false;
+        }
+
+        let left = self.left.entry(queue).or_default();
+        left.count += 1;
+        left.ids.extend(selected_id);
+        true
+    }
 }
 
 /// Reads and filters the dead letters that were in the queue when this command began to read it.
@@ -100,6 +134,8 @@ pub(super) struct Letters<'a> {
     interrupt: &'a WhenInterrupted,
     bar: SendBar,
     tally: Tally,
+    /// The letters that are judged after all others.
+    postponed: Vec<Letter>,
 }
 
 impl<'a> Letters<'a> {
@@ -115,6 +151,7 @@ impl<'a> Letters<'a> {
             interrupt,
             bar: SendBar::new(report.is_quiet()),
             tally: Tally::default(),
+            postponed: Vec::new(),
         }
     }
 
@@ -128,8 +165,8 @@ impl<'a> Letters<'a> {
         self.tally.selected
     }
 
-    /// Returns how many letters were left for each other work queue.
-    pub(super) fn left(&self) -> &BTreeMap<String, u32> {
+    /// Returns the letters that were left for each other work queue.
+    pub(super) fn left(&self) -> &BTreeMap<String, Left> {
         &self.tally.left
     }
 
@@ -151,13 +188,18 @@ impl<'a> Letters<'a> {
         let total = cursor.total().into();
         let batch = cursor.next_batch(|read| self.bar.count(read.into(), total, "dead letters"))?;
         if batch.is_empty() {
-            return Ok(None);
+            return Ok(self.select_postponed());
         }
 
         let mut selected = Vec::new();
         let mut to_requeue = Vec::new();
         for delivery in batch {
             let letter = Letter::new(delivery, self.scope.work);
+            if self.scope.postpones(&letter) {
+                self.postponed.push(letter);
+                continue;
+            }
+
             let is_selected = self.tally.record(&letter, &self.scope);
             let is_removed = is_selected && self.scope.purpose != Purpose::Read;
             if !is_removed {
@@ -171,6 +213,13 @@ impl<'a> Letters<'a> {
         // These letters are requeued in bulk at the end, so save the memory for tracking each delivery.
         cursor.forget_deliveries(&to_requeue);
         Ok(Some(selected))
+    }
+
+    /// Returns the postponed letters that are selected, as a last batch.
+    fn select_postponed(&mut self) -> Option<Vec<Letter>> {
+        let mut letters = std::mem::take(&mut self.postponed);
+        letters.retain(|letter| self.tally.record(letter, &self.scope));
+        (!letters.is_empty()).then_some(letters)
     }
 
     /// Acknowledges the dead letters with these `tokens`, which removes them from their queue.

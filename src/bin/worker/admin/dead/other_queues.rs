@@ -2,12 +2,20 @@
 
 use super::letter::Selection;
 use crate::admin::config::Config;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use wq_amqp::origin::deaths;
 use wq_base::output::Report;
 use wq_base::{counted, escape, quoted};
 use wq_queue::queues::{Auxiliary, QueueName};
 use wq_queue::task::{Task, headers};
+
+/// The letters that a replay has left for one other queue.
+#[derive(Default)]
+pub(super) struct Left {
+    pub count: u32,
+    /// The letters' IDs, if the replay selects by ID.
+    pub ids: BTreeSet<String>,
+}
 
 /// Returns the queue in which `letter` has failed, if the letter names only queues other than `work`. A letter in that
 /// queue's own dead-letter queue does not count, because naming that as `dead_letters` is a deliberate move.
@@ -41,20 +49,11 @@ fn is_delay_queue(queue: &str) -> bool {
 
 /// Prints how many dead letters were `left` for each other queue, and the line that replays them there.
 pub(super) fn warn_of_left(
-    left: &BTreeMap<String, u32>,
+    left: &BTreeMap<String, Left>,
     selection: &Selection,
     config: &Config,
     report: &Report,
 ) {
-    let mut words = vec!["dead replay".to_owned()];
-    for host in &selection.hosts {
-        words.push(format!("--host={}", quoted(host.as_bytes())));
-    }
-    for code in &selection.exit_codes {
-        words.push(format!("--exit-code {code}"));
-    }
-    let subcommand = words.join(" ");
-
     // With this queue's own dead-letter queue, the printed line is a deliberate move.
     let work = &config.queue.name;
     let purpose = if config.dead_letters == work.dead_letters() {
@@ -63,7 +62,7 @@ pub(super) fn warn_of_left(
         "to replay there".to_owned()
     };
 
-    for (queue, count) in left {
+    for (queue, Left { count, ids }) in left {
         let letters = counted((*count).into(), "dead letter");
         let text = format!("left {letters} of queue `{}`", escape(queue.as_bytes()));
 
@@ -73,7 +72,7 @@ pub(super) fn warn_of_left(
         };
 
         // `--quiet` prints only the warning's own line.
-        let hint = queue.dead_letter_hint(&config.dead_letters, &subcommand);
+        let hint = queue.dead_letter_hint(&config.dead_letters, &subcommand(selection, ids));
         if report.is_quiet() {
             report.warn_always(&format!("{text}; {purpose}: {hint}"));
         } else {
@@ -81,4 +80,19 @@ pub(super) fn warn_of_left(
             report.line_on_stderr(&format!("  {hint}"));
         }
     }
+}
+
+/// Returns the subcommand that replays the letters with these `ids` and the other criteria of `selection`.
+fn subcommand(selection: &Selection, ids: &BTreeSet<String>) -> String {
+    let mut words = vec!["dead replay".to_owned()];
+    for id in ids {
+        words.push(format!("--id={}", quoted(id.as_bytes())));
+    }
+    for host in &selection.hosts {
+        words.push(format!("--host={}", quoted(host.as_bytes())));
+    }
+    for code in &selection.exit_codes {
+        words.push(format!("--exit-code {code}"));
+    }
+    words.join(" ")
 }
