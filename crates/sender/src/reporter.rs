@@ -245,7 +245,7 @@ impl<'a> Reporter<'a> {
             } => {
                 let why = describe(&refusal, &queue, self.config.queue.declare);
                 let what = match waiting {
-                    1 => "it".to_owned(),
+                    1 => "the task".to_owned(),
                     count => format!("{count} tasks"),
                 };
                 self.warn(&format!("{why}; resending {what} (--confirm-timeout)"));

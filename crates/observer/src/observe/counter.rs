@@ -165,7 +165,9 @@ impl Counter {
         match work_counts {
             Ok(counts) => snapshot.work = counts,
             Err(fault) if fault.is_unavailable() => snapshot.work_fault = Some(fault),
-            Err(fault) if fault.kind == Kind::Queue && self.is_awaited(connection) => {}
+            Err(fault) if fault.kind == Kind::Queue && self.is_awaited(connection) => {
+                snapshot.is_work_awaited = true;
+            }
             Err(fault) => return Err(fault),
         }
 

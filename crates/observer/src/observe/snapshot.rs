@@ -83,6 +83,8 @@ pub struct Snapshot {
     pub work: Declared,
     /// Why the work queue could not be counted.
     pub work_fault: Option<Fault>,
+    /// Whether the work queue is deleted, and a worker waits for its owner to declare it again.
+    pub is_work_awaited: bool,
     /// Whether the work queue may be electing a leader node: it reported no tasks and no consumers, although a worker
     /// reported that it consumes. If true, `work_fault` describes this suspicion, not an error from the broker.
     pub may_lack_leader: bool,

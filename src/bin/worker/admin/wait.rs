@@ -117,8 +117,14 @@ fn finish(
 ) -> Result<(), Fault> {
     warn_of_unsent_input(snapshot, report);
 
-    let dead = snapshot.dead;
     let queue = &config.queue.name;
+    if snapshot.is_work_awaited {
+        report.warn_always(&format!(
+            "queue `{queue}` is gone, and counts as empty; its waiting tasks were deleted with it"
+        ));
+    }
+
+    let dead = snapshot.dead;
     report.json_event(
         "idle",
         || json!({ "queue": queue.as_str(), "dead": dead.exact() }),

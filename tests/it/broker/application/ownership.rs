@@ -39,7 +39,8 @@ $ remove() { await Received log && app delete $Q && await 'waiting for its owner
 $ start --exit-when-empty && remove && wait $! && own
 $ start --idle-timeout=1s && remove && wait $! && own
 $ start --until-done && remove && wait $! && own
-$ start && remove && worker wait && worker stop && wait $! && own
+$ start && remove && worker wait --quiet 2>&1 && worker stop && wait $! && own
+…is gone, and counts as empty…
 ");
 }
 
