@@ -17,13 +17,13 @@ fn the_recipe_binds_a_queue_and_chooses_the_work_by_key() {
 
     shell.run(
         r#"app queue $Q
-        rabbitmqctl() { env -u AMQP_URL "$ROOT/scripts/broker" ctl "$@"; }
+        rabbitmqctl() { "$ROOT/scripts/broker" ctl "$@"; }
         printf '#!/bin/sh\necho $0 $(cat) >> ran\n' | tee ship > refund; chmod +x ship refund"#,
     );
-    shell.run(&format!(
-        "export BROKER_NAME={}",
-        env::shared().name().unwrap()
-    ));
+    if let Some(name) = env::shared().name() {
+        shell.run(&format!("export BROKER_NAME={name}"));
+    }
+
     let bound = shell.run(blocks.next().unwrap());
     assert_eq!(bound.code, 0, "{bound:?}");
     shell.run(&format!("{} > /dev/null &", blocks.next().unwrap()));
