@@ -45,9 +45,15 @@ const NUMBERS: [(&str, Value); 5] = [
 /// The prefix of the environment variables that pass a task's message headers to its command.
 const HEADER_PREFIX: &str = "TASK_HEADER_";
 
+/// The environment variables of a task that came through a named exchange.
+const EXCHANGE: &str = "TASK_EXCHANGE";
+const ROUTING_KEY: &str = "TASK_ROUTING_KEY";
+
 /// The environment of commands, as `NAME=value` strings.
 pub(super) struct Environment {
     common: Vec<CString>,
+    /// The user's own [`EXCHANGE`] and [`ROUTING_KEY`], which a command gets unless its task has these values.
+    own_origin: Vec<CString>,
     slot_variable: Option<String>,
 }
 
@@ -57,15 +63,34 @@ impl Environment {
         inherited: impl Iterator<Item = (OsString, OsString)>,
         config: EnvironmentConfig,
     ) -> Self {
-        let mut common: Vec<_> = inherited
-            .filter(|(name, value)| !is_withheld(&name.to_string_lossy(), value, &config))
-            .map(|(name, value)| variable(name, value))
-            .collect();
+        let mut common = Vec::new();
+        let mut own_origin = Vec::new();
+        let mut is_nested = false;
+
+        for (name, value) in inherited {
+            is_nested |= name == "TASK_ID";
+            if is_withheld(&name.to_string_lossy(), &value, &config) {
+                continue;
+            }
+
+            if name == EXCHANGE || name == ROUTING_KEY {
+                own_origin.push(variable(name, value));
+            } else {
+                common.push(variable(name, value));
+            }
+        }
+
+        // A worker that a task has started has the values of that task.
+        if is_nested {
+            own_origin.clear();
+        }
+
         common.push(variable("TASK_QUEUE", config.queue));
         common.extend(config.url.map(|url| variable("AMQP_URL", url)));
 
         Self {
             common,
+            own_origin,
             slot_variable: config.slot_variable,
         }
     }
@@ -85,6 +110,14 @@ impl Environment {
         if let Some(job) = job {
             all.extend(job_variables(job));
         }
+
+        match job.and_then(|job| job.task.origin()) {
+            Some(origin) => {
+                all.push(variable(EXCHANGE, origin.exchange));
+                all.push(variable(ROUTING_KEY, origin.routing_key));
+            }
+            None => all.extend_from_slice(&self.own_origin),
+        }
         all
     }
 }
@@ -93,14 +126,7 @@ impl Environment {
 /// worker, which has them set if it was itself started by a task.
 pub fn is_task_variable(name: &str) -> bool {
     name.starts_with(HEADER_PREFIX)
-        || [
-            "TASK_ID",
-            "TASK_QUEUE",
-            "TASK_EXCHANGE",
-            "TASK_ROUTING_KEY",
-            "WORKER_SLOT",
-        ]
-        .contains(&name)
+        || ["TASK_ID", "TASK_QUEUE", "WORKER_SLOT"].contains(&name)
         || NUMBERS.iter().any(|(variable, _)| *variable == name)
         || TRACE_CONTEXT.iter().any(|(_, variable)| *variable == name)
 }
@@ -131,10 +157,6 @@ fn job_variables(job: &DeliveredTask) -> Vec<CString> {
     let mut all = vec![variable("TASK_ID", job.task.id())];
     for (name, value) in NUMBERS {
         all.extend(value(job).map(|number| variable(name, number.to_string())));
-    }
-    if let Some(origin) = job.task.origin() {
-        all.push(variable("TASK_EXCHANGE", origin.exchange));
-        all.push(variable("TASK_ROUTING_KEY", origin.routing_key));
     }
 
     // If the names of several headers map to the same variable name, the last header wins.

@@ -48,7 +48,12 @@ fn only_a_task_from_a_named_exchange_has_a_key() {
         r#"
 $ app queue $Q && app bind $Q $Q-all fanout ''
 $ send() { app publish $Q-all 'a $b' keyed && app publish $Q-all '' empty && new_task plain; }
-$ export TASK_EXCHANGE=parent TASK_ROUTING_KEY=parent
+$ export TASK_EXCHANGE=own TASK_ROUTING_KEY=own
+$ send && worker --exit-when-empty -- sh -c 'echo $0 $(env | grep -E "^TASK_(EXCHANGE|ROUTING_KEY)=" | sort)' {}
+keyed TASK_EXCHANGE=task_queue-all TASK_ROUTING_KEY=a $b
+empty TASK_EXCHANGE=task_queue-all TASK_ROUTING_KEY=
+plain TASK_EXCHANGE=own TASK_ROUTING_KEY=own
+$ export TASK_ID=parent TASK_EXCHANGE=parent TASK_ROUTING_KEY=parent
 $ send && worker --ack auto --exit-when-empty -- sh -c 'echo "$0:${TASK_EXCHANGE-none}:${TASK_ROUTING_KEY-none}"' {}
 keyed:task_queue-all:a $b
 empty:task_queue-all:
