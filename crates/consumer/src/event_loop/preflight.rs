@@ -56,7 +56,7 @@ impl EventLoop<'_> {
         if let Some(text) = known.loss_warning(queue) {
             self.reporter.warn(&text);
         }
-        if core.ack == Ack::Never && known.queue_type != Some(QueueType::Classic) {
+        if core.ack == Ack::Never && known.queue_type == Some(QueueType::Quorum) {
             self.reporter.warn_always(
                 "--ack never: a quorum queue discards a task that is requeued more often than its delivery limit \
                  allows, which is 20 times by default since RabbitMQ 4.0",

@@ -62,6 +62,8 @@ fn mistakes_get_harmless_advice() {
         "
 $ app queue $Q x-queue-type=quorum && worker --ack never --exit-when-empty -- true 2>&1
 …discards a task…delivery limit…
+$ app queue $Q-b && worker -q $Q-b --no-declare --quiet --ack never --exit-when-empty 2> said && ! grep . said
+$ worker delete --yes -q $Q-b
 $ worker run -q $Q true ::: a 2> said
 [exit 73]
 $ grep 'is in use' said && ! grep -E 'delete|discard' said
