@@ -9,15 +9,18 @@ fn the_recipe_binds_a_queue_and_chooses_the_work_by_key() {
     let mut shell = shell();
     let page = include_str!("../../../../docs/reference/application-queue.md");
     let (_, section) = page.split_once("## Exchanges and routing keys").unwrap();
-    let section = section.replace("orders", &shell.admin().queue);
+    let section = section
+        .replace("orders", &shell.admin().queue)
+        .replace("/tmp/", "");
     let mut blocks = section
         .split("```sh\n")
         .skip(1)
         .map(|rest| rest.split("```").next().unwrap().trim());
 
+    // The broker's programs may run in a chroot, which lacks the test's files.
     shell.run(
         r#"app queue $Q
-        rabbitmqctl() { "$ROOT/scripts/broker" ctl "$@"; }
+        rabbitmqctl() { "$ROOT/scripts/broker" ctl "$1" /dev/stdin < "$2"; }
         printf '#!/bin/sh\necho $0 $(cat) >> ran\n' | tee ship > refund; chmod +x ship refund"#,
     );
     if let Some(name) = env::shared().name() {
