@@ -234,6 +234,10 @@ impl<'a> Letters<'a> {
         self.bar.suspend(print)
     }
 
+    pub(super) fn remove_bar(&mut self) {
+        self.bar.clear();
+    }
+
     /// Requeues all dead letters that were not acknowledged, which lets other commands read the queue.
     pub(super) fn requeue(&mut self) -> Result<(), Fault> {
         let closed = self.cursor.as_mut().map_or(Ok(()), Cursor::close);

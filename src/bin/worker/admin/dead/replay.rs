@@ -190,11 +190,12 @@ impl<'a> Replay<'a> {
     /// Sends the held task if it fits now. All earlier tasks must be confirmed.
     fn look_for_room(&mut self, core: &mut Core<Replayed>) -> Result<(), Fault> {
         if !std::mem::replace(&mut self.has_waited, true) {
-            let text = format!(
+            // The bar counts the fetched letters, which say nothing about the time of this wait.
+            self.letters.remove_bar();
+            self.report.note(&format!(
                 "queue `{}` has a length limit; waiting for workers to make room",
                 self.config.queue.name
-            );
-            self.letters.with_bar_hidden(|| self.report.note(&text));
+            ));
         }
 
         if let (Some(watch), Some(held)) = (&mut self.watch, &self.held) {
