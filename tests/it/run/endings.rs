@@ -293,7 +293,8 @@ fn a_strangers_queue_with_the_jobs_name_is_left_alone() {
     user.bash("cd ../state/work-queue/jobs; mv * other-broker")
         .expect(0);
     let refused = user.again(&options, "a b").expect(73);
-    refused.says(&format!("worker delete --yes {options}"));
+    let refused = refused.says("or start a new job with another name");
+    assert!(!refused.stderr.contains("delete"), "{refused}");
 }
 
 #[test]

@@ -337,6 +337,7 @@ fn check_name_is_free(
     );
     // A queue without a job may belong to another program, so its deletion is not offered.
     if !has_other_job {
+        let text = format!("{text}, or start a new job with another name");
         return Err(Fault::new(Kind::Queue, text));
     }
 
