@@ -173,6 +173,16 @@ impl Worker {
             waiting.push((is_unwanted, may_fetch && !self.needs_placement(held)));
         }
 
+        // A redelivered task goes in front of tasks that may have used up the allowance, and none can start before it
+        // has asked for its files.
+        let first = self.tasks.first(STARTABLE).zip(waiting.first());
+        let is_first_due = first.is_some_and(|(held, (is_unwanted, may_fetch))| {
+            held.job.files.is_none() && *may_fetch && !is_unwanted
+        });
+        if is_first_due && free_slots > 0 {
+            allowance = allowance.max(1);
+        }
+
         for (held, (is_unwanted, may_fetch)) in self.tasks.startable_mut().zip(waiting) {
             if is_unwanted {
                 held.job.files = None;

@@ -2,7 +2,10 @@
 
 use super::super::testing::task;
 use super::*;
-use wq_queue::task::headers::DEFERRALS;
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
+use wq_queue::task::headers::{DEFERRALS, REDELIVERIES};
 use wq_slots::FetchEnd;
 
 /// A worker with one slot and a fixed prefetch count, which runs `a`, and is fetching `b` and `c`.
@@ -229,4 +232,84 @@ fn an_output_that_is_committed_during_a_forced_stop_counts() {
     let mut actions = commit(&mut script, 1);
     actions.extend(script.on(Input::ConsumerStopped));
     assert!(has(&actions, "ack 1"), "{actions:?}");
+}
+
+/// The copy of a task whose worker has died once. Such a task starts before the others.
+fn redelivered_copy(body: &str) -> Task {
+    let mut copy = task(body);
+    copy.properties = copy.properties.with_header(REDELIVERIES, "1".to_owned());
+    copy
+}
+
+#[test]
+fn a_redelivered_task_is_fetched_beyond_the_lookahead_only_if_a_slot_is_free() {
+    let mut script = running();
+    assert!(script.deliver(&redelivered_copy("again")).is_empty());
+
+    let mut script = running();
+    end_command(&mut script);
+    commit(&mut script, 1);
+
+    let mut actions = script.deliver(&redelivered_copy("again"));
+    actions.extend(arrive(&mut script, 2));
+    assert!(
+        has(&actions, "fetch again") && has(&actions, "start b"),
+        "{actions:?}"
+    );
+}
+
+/// Applies `input`, and adds to `pending` the inputs that will end the work that it has started.
+fn apply(script: &mut Script, input: Input, pending: &mut Vec<Input>) {
+    script.worker.handle(script.now, input);
+
+    while let Some(action) = script.worker.poll() {
+        match action {
+            WorkerAction::Fetch(files, _) => pending.push(Input::Fetched(files, FetchEnd::Arrived)),
+            WorkerAction::Start(slot, _) => {
+                pending.push(Input::Finished(slot, ExitStatus::Exit(0).into()));
+            }
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn fuzz_no_task_waits_once_all_fetches_and_commands_have_ended() {
+    let are_redelivered = vec(any::<bool>(), 1..12);
+    let choices = vec((any::<usize>(), select(vec![0.0, 0.01, 1.0])), 36);
+
+    wq_fuzz::check(
+        &(1..4_usize, are_redelivered, choices),
+        |(slots, are_redelivered, choices)| {
+            let mut script = Script::new(Settings {
+                transfers: true,
+                slots,
+                prefetch: prefetch(12),
+                ..settings()
+            });
+
+            let mut pending = Vec::new();
+            for (number, is_redelivered) in are_redelivered.into_iter().enumerate() {
+                let make = if is_redelivered {
+                    redelivered_copy
+                } else {
+                    task
+                };
+                pending.push(script.delivery(&make(&number.to_string()), false));
+            }
+
+            // Each task has three inputs: its delivery, the end of its fetch, and the end of its command.
+            for (choice, seconds) in choices {
+                let Some(index) = choice.checked_rem(pending.len()) else {
+                    break;
+                };
+                script.advance_clock(seconds);
+                apply(&mut script, pending.remove(index), &mut pending);
+            }
+
+            prop_assert!(pending.is_empty());
+            prop_assert_eq!(script.worker.prefetched(), 0);
+            Ok(())
+        },
+    );
 }
