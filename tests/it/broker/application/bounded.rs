@@ -74,6 +74,20 @@ $ worker dead replay && worker wait && wc -l < ran
 
 #[test]
 #[ignore = "needs pika"]
+fn tasks_that_are_scheduled_for_later_take_no_room_from_a_replay() {
+    replay_for_both_types(
+        "
+$ app queue $Q $TYPE x-max-length=4 && app queue $Q.dead && app publish '' $Q.dead $(seq 8)
+$ new_task --delay 1h --each a b c d
+$ worker --max-tasks 8 -- sh -c 'echo $0 >> ran' {} > log & await Waiting log
+$ worker dead replay && wait $! && xargs < ran
+1 2 3 4 5 6 7 8
+",
+    );
+}
+
+#[test]
+#[ignore = "needs pika"]
 fn a_waiting_replay_stops_if_the_owner_lowers_the_limit() {
     replay(
         &mut shell(),

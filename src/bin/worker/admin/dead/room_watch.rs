@@ -2,12 +2,13 @@
 
 use super::room::{Admission, Room, stopped};
 use crate::admin::config::Config;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use wq_amqp::Connection;
 use wq_amqp::connector::{Connector, RetryFor};
 use wq_base::output::Report;
-use wq_base::{Fault, counted};
-use wq_observer::observe::Observer;
+use wq_base::{Fault, counted, milliseconds};
+use wq_observer::observe::{Observer, Snapshot};
 use wq_queue::queues::{Bounds, Declare, Overflow, inspect};
 use wq_queue::task::Task;
 
@@ -21,6 +22,8 @@ pub(super) struct RoomWatch<'a> {
     connection: Connection,
     observer: Observer,
     started_at: Instant,
+    /// The delays, in milliseconds, of all workers that have replied during the replay.
+    worker_delays: BTreeSet<u64>,
     pub room: Room,
 }
 
@@ -58,6 +61,7 @@ impl<'a> RoomWatch<'a> {
             connection,
             observer,
             started_at: Instant::now(),
+            worker_delays: BTreeSet::new(),
             room,
         })
     }
@@ -90,8 +94,10 @@ impl<'a> RoomWatch<'a> {
         if self.room.bounds.overflow == Overflow::DropOldest {
             let snapshot = self.observer.snapshot(&mut self.connection)?;
             let settling = snapshot.total(|worker| worker.settling);
+            let scheduled = self.count_scheduled(&snapshot);
+            let unfinished = snapshot.remaining().saturating_add(settling);
             let unfinished =
-                u32::try_from(snapshot.remaining().saturating_add(settling)).unwrap_or(u32::MAX);
+                u32::try_from(unfinished.saturating_sub(scheduled)).unwrap_or(u32::MAX);
 
             let taken_meanwhile = counts.ready.saturating_sub(snapshot.work.ready);
             counts.ready = unfinished.saturating_add(taken_meanwhile);
@@ -99,6 +105,23 @@ impl<'a> RoomWatch<'a> {
 
         self.room.on_counts(counts);
         Ok(())
+    }
+
+    /// Returns how many tasks have a delay that no worker uses. They come from `new_task --delay`, so they are not the
+    /// replay's retries, and no worker can make room by finishing them.
+    fn count_scheduled(&mut self, snapshot: &Snapshot) -> u64 {
+        for worker in &snapshot.workers {
+            self.worker_delays.extend(&worker.delays_ms);
+        }
+        if snapshot.workers.is_empty() || !snapshot.is_complete() {
+            return 0;
+        }
+
+        let delay_queues = snapshot.delays.found.iter();
+        delay_queues
+            .filter(|(delay, _)| !self.worker_delays.contains(&milliseconds(**delay)))
+            .map(|(_, counts)| u64::from(counts.ready))
+            .sum()
     }
 
     /// Fails if the owner has replaced the queue, whose drops would otherwise look like the workers' progress.
