@@ -74,14 +74,30 @@ $ worker dead replay && worker wait && wc -l < ran
 
 #[test]
 #[ignore = "needs pika"]
-fn tasks_that_are_scheduled_for_later_take_no_room_from_a_replay() {
+fn scheduled_tasks_do_not_count_towards_a_limit_in_bytes() {
     replay_for_both_types(
         "
-$ app queue $Q $TYPE x-max-length=4 && app queue $Q.dead && app publish '' $Q.dead $(seq 8)
+$ app queue $Q $TYPE x-max-length-bytes=1000 && app queue $Q.dead && app publish '' $Q.dead $(printf '%0330d ' $(seq 8))
 $ new_task --delay 1h --each a b c d
-$ worker --max-tasks 8 -- sh -c 'echo $0 >> ran' {} > log & await Waiting log
+$ worker --max-tasks 8 -- sh -c 'expr $0 + 0 >> ran' {} > log & await Waiting log
 $ worker dead replay && wait $! && xargs < ran
 1 2 3 4 5 6 7 8
+",
+    );
+}
+
+#[test]
+#[ignore = "needs pika"]
+fn scheduled_tasks_keep_their_places_in_a_queue_of_limited_length() {
+    replay(
+        &mut shell(),
+        "
+$ app queue $Q x-max-length=4 && app queue $Q.dead && app publish '' $Q.dead $(seq 8)
+$ new_task --delay 1h --each a b c d
+$ worker -- true &> log & await Waiting log
+$ worker dead replay
+[exit 75]
+$ app holds $Q.dead 4
 ",
     );
 }

@@ -94,7 +94,13 @@ impl<'a> RoomWatch<'a> {
         if self.room.bounds.overflow == Overflow::DropOldest {
             let snapshot = self.observer.snapshot(&mut self.connection)?;
             let settling = snapshot.total(|worker| worker.settling);
-            let scheduled = self.count_scheduled(&snapshot);
+
+            // Scheduled tasks may become due at any moment, so they keep their places. But only the replay's own tasks
+            // count towards a limit in bytes.
+            let scheduled = match self.room.bounds.tasks {
+                Some(_) => 0,
+                None => self.count_scheduled(&snapshot),
+            };
             let unfinished = snapshot.remaining().saturating_add(settling);
             let unfinished =
                 u32::try_from(unfinished.saturating_sub(scheduled)).unwrap_or(u32::MAX);
@@ -108,7 +114,7 @@ impl<'a> RoomWatch<'a> {
     }
 
     /// Returns how many tasks have a delay that no worker uses. They come from `new_task --delay`, so they are not the
-    /// replay's retries, and no worker can make room by finishing them.
+    /// replay's retries.
     fn count_scheduled(&mut self, snapshot: &Snapshot) -> u64 {
         for worker in &snapshot.workers {
             self.worker_delays.extend(&worker.delays_ms);
