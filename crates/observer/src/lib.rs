@@ -1,6 +1,6 @@
 //! Finds out what a queue and its workers are doing, and whether a job is finished.
 //!
-//! This crate never takes a task, and knows the workers only by their replies. Start reading at `observe::observer`.
+//! This crate never takes a task, and knows the workers only by their replies. Start reading at [`observe`].
 //! Each module imports only those below it.
 //!
 //! - [`completion`]: finds out whether a job is finished, for `wait` and `--until-done`. `completion::core` makes the

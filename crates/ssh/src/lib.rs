@@ -8,7 +8,7 @@
 //! ```
 //!
 //! - `config` has the settings, `host` parses lists of hosts, and `host_setup` describes what they run.
-//! - `supervisor` makes the decisions, without I/O; `launcher` carries them out, and `fleet` asks the
+//! - `supervisor` makes the decisions, without I/O; `launcher` carries them out, and `worker_requests` asks the
 //!   broker on its behalf.
 //! - `session` is one `ssh` process. It starts with `install`, whose `bootstrap.sh` copies this executable
 //!   and runs it as the `agent`. From then on, the two ends speak the `protocol`.
@@ -31,7 +31,6 @@ mod agent;
 mod client;
 mod clock;
 mod config;
-mod fleet;
 mod gate;
 mod host;
 mod host_setup;
@@ -47,6 +46,7 @@ mod session;
 mod supervisor;
 mod tunnel;
 mod uplink;
+mod worker_requests;
 
 pub use agent::serve_launcher;
 pub use config::{BrokerAccess, LaunchConfig};

@@ -3,15 +3,15 @@
 
 use super::tasks::Stage;
 use super::{Event, StopReason, TaskEvent, Worker, WorkerAction};
-use wq_slots::sink::Halt;
+use wq_slots::sink::HaltAction;
 
 impl Worker {
-    pub(super) fn on_halt(&mut self, halt: Halt) {
+    pub(super) fn on_halt(&mut self, halt: HaltAction) {
         self.withdraw_starts();
         self.stop(StopReason::Failed);
         self.stop.forbid_starts();
 
-        if halt == Halt::Terminate && !self.stop.is_forced() {
+        if halt == HaltAction::Terminate && !self.stop.is_forced() {
             self.terminate_commands();
         }
     }

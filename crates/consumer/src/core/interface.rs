@@ -11,7 +11,7 @@ use wq_observer::requests::{Distance, TerminatedTask, WorkerStatus};
 use wq_queue::publisher::core::Message;
 use wq_queue::queues::Cancellation;
 use wq_queue::task::{Batches, Task};
-use wq_slots::sink::{Halt, OutputRemark};
+use wq_slots::sink::{HaltAction, OutputRemark};
 use wq_slots::{CannotRun, DeliveredTask, ExitStatus, FetchEnd, FilesId, Outcome, StopSignal};
 
 /// Something that happened outside the worker's state machine, and that the state machine must handle.
@@ -114,7 +114,7 @@ pub enum Input {
     /// `worker run` has an outcome for every input.
     Complete,
     /// `worker run` is halting the job, so no further task may start.
-    Halt(Halt),
+    Halt(HaltAction),
     /// This slot's persistent command is ready to take a task. This is the reply to [`WorkerAction::Prepare`].
     Prepared(usize),
     /// The reply to [`WorkerAction::CheckOutput`]. `needs_process` is false if the `--output` file of `task` is up to

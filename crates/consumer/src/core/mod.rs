@@ -33,7 +33,7 @@
 //! | `prefetch`, `long_tasks`, `lookahead` | How many tasks should wait in this worker? |
 //! | `ramp` | How many slots may be in use under `--min-memory`? |
 //! | `readiness` | When is a worker without a consumer reported as ready? |
-//! | `turns` | Which slot can begin a task at the moment of its turn under `--rate`, and does the task need a turn? |
+//! | `permits` | Which slot can begin a task at the moment of its permit under `--rate`, and does the task need a permit? |
 //! | `cancellations` | Is this task cancelled? |
 //! | `finished_inputs` | Has `worker run` finished this input before? |
 
@@ -55,6 +55,7 @@ mod lookahead;
 pub mod messages;
 mod outcome;
 mod parts;
+mod permits;
 mod policy;
 mod prefetch;
 mod ramp;
@@ -72,7 +73,6 @@ mod tasks;
 mod testing;
 mod timers;
 mod transfers;
-mod turns;
 
 use consumer::Phase;
 use std::collections::VecDeque;
@@ -106,8 +106,8 @@ pub struct Worker {
     transfers: transfers::Transfers,
     admission: admission::Admission,
     ramp: ramp::Ramp,
-    prepared: turns::PreparedSlots,
-    output_check: turns::OutputCheck,
+    prepared: permits::PreparedSlots,
+    output_check: permits::OutputCheck,
     health: health::HostHealth,
     budget: budget::TaskBudget,
     cancelled: cancellations::CancelledTasks,
@@ -133,8 +133,8 @@ impl Worker {
             transfers: transfers::Transfers::default(),
             admission: admission::Admission::default(),
             ramp: ramp::Ramp::default(),
-            prepared: turns::PreparedSlots::default(),
-            output_check: turns::OutputCheck::default(),
+            prepared: permits::PreparedSlots::default(),
+            output_check: permits::OutputCheck::default(),
             health: health::HostHealth::new(&settings),
             budget: budget::TaskBudget::new(settings.exit.max_tasks),
             cancelled: cancellations::CancelledTasks::default(),

@@ -3,10 +3,10 @@
 use super::admission::Blocker;
 use super::consumer::Phase;
 use super::health::{IMMEDIATE_DEFERRALS, Placement};
+use super::permits::Need;
 use super::settlement::{AttemptReport, Settlement};
 use super::snapshot::body_preview;
 use super::tasks::{COPYING, Held, IN_SLOT, STARTABLE, Stage};
-use super::turns::Need;
 use super::{Ack, Disposition, Event, TaskEvent, Worker, WorkerAction};
 use std::ops::ControlFlow;
 use std::time::Duration;

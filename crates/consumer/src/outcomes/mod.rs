@@ -11,8 +11,8 @@ use std::collections::{HashMap, VecDeque};
 use wq_amqp::AckToken;
 use wq_queue::task::Batches;
 use wq_slots::sink::{
-    Ending, Failure, Halt, Notice, OutcomeSink, Output, Progress, Receipt, StoredFile, TaskOutcome,
-    WantedFiles,
+    Ending, Failure, HaltAction, Notice, OutcomeSink, Output, Progress, Receipt, StoredFile,
+    TaskOutcome, WantedFiles,
 };
 use wq_slots::{DeliveredTask, ExitStatus, RunOutput};
 
@@ -115,7 +115,7 @@ impl<'a> Outcomes<'a> {
             Notice::Halt(halt) => Input::Halt(halt),
             Notice::Closed => {
                 self.is_closed = true;
-                Input::Halt(Halt::Terminate)
+                Input::Halt(HaltAction::Terminate)
             }
         };
         self.inputs.push_back(input);

@@ -257,14 +257,14 @@ pub enum Notice {
     /// connected finds the end of the job by itself.
     FinishedElsewhere,
     /// The job is halted, so the worker must start no further task.
-    Halt(Halt),
+    Halt(HaltAction),
     /// No further outcome can be recorded.
     Closed,
 }
 
 /// What happens to the running tasks of a halted job.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub enum Halt {
+pub enum HaltAction {
     Drain,
     Terminate,
 }

@@ -5,7 +5,6 @@ mod frames;
 
 use crate::LaunchConfig;
 use crate::abandoned::Abandoned;
-use crate::fleet::Fleet;
 use crate::host::Host;
 use crate::host_setup::HostSetup;
 use crate::keeper::Keeper;
@@ -19,6 +18,7 @@ use crate::supervisor::{
     Change, Event, Exit, Failure, Link, Supervisor, SupervisorAction, SupervisorSettings, TICK,
 };
 use crate::tunnel::Tunnel;
+use crate::worker_requests::WorkerRequests;
 use anyhow::{Context as _, Result};
 use crossbeam_channel::{Receiver, Sender, bounded};
 use signal_hook::consts::{SIGUSR1, SIGUSR2};
@@ -32,7 +32,7 @@ use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, on_signal, spawn};
 use wq_files::transfer::{OtherHosts, Server, TrafficMeter};
 use wq_slots::sink;
-use wq_slots::sink::{Halt, HostFate, HostFates, OutcomeSink, Progress, Receipt};
+use wq_slots::sink::{HaltAction, HostFate, HostFates, OutcomeSink, Progress, Receipt};
 
 enum Input {
     Signal(AgentRequest),
@@ -73,7 +73,7 @@ struct Launcher<'a> {
     /// Maps the host name that a machine reports for itself to the index of the first `-S` host that turned out to be
     /// that machine. This reveals two entries of `-S` that lead to the same machine.
     machines: HashMap<String, usize>,
-    fleet: Fleet,
+    requests: WorkerRequests,
     supervisor: Supervisor,
     output: Output<'a>,
     /// Passes the task outcomes to `worker run`. `None` for a plain `worker -S`.
@@ -167,7 +167,7 @@ fn launch(
     );
 
     let name = format!("worker {} (-S)", report.worker_id());
-    let fleet = Fleet {
+    let requests = WorkerRequests {
         connector: job.connector(&config.broker, name, interrupt)?,
         queue: config.broker.queue.clone(),
     };
@@ -179,7 +179,7 @@ fn launch(
 
     let launcher = Launcher {
         supervisor,
-        fleet,
+        requests,
         keeper,
         job,
         hosts,
@@ -434,8 +434,8 @@ impl Launcher<'_> {
         for notice in notices {
             match notice {
                 sink::Notice::Closed => return ControlFlow::Break(()),
-                sink::Notice::Halt(Halt::Drain) => self.supervisor.on_halt(),
-                sink::Notice::Halt(Halt::Terminate) => {
+                sink::Notice::Halt(HaltAction::Drain) => self.supervisor.on_halt(),
+                sink::Notice::Halt(HaltAction::Terminate) => {
                     self.end_commits();
                     self.supervisor.on_halt();
                 }
@@ -486,7 +486,7 @@ impl Launcher<'_> {
                     self.output
                         .detail(host, "its tasks wait until another worker is free");
                     let outbox = self.outbox.clone();
-                    self.fleet
+                    self.requests
                         .count_free(move |count| drop(outbox.send(Input::FreeWorkers(count))));
                 }
                 SupervisorAction::Announce(change, text) => {
@@ -517,7 +517,7 @@ impl Launcher<'_> {
         let host = &self.hosts[index];
         let pid = self.workers[index].as_ref().map(|worker| worker.pid);
         if let Some(pid) = pid.filter(|_| !self.job.is_tunnelled()) {
-            self.fleet.dismiss(&host.name, pid);
+            self.requests.dismiss(&host.name, pid);
             if self.outcomes.is_none() {
                 let text = "the output of its last tasks may be missing, because the host connects to the broker \
                     directly and may keep working without ssh";

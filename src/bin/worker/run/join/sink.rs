@@ -16,7 +16,7 @@ use wq_base::output::{Report, Verbosity, stdout_fault};
 use wq_base::{Fault, InterruptHandle, Kind, WhenInterrupted, interrupt_handle};
 use wq_files::transfer::InputCheck;
 use wq_slots::sink::{
-    Halt, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
+    HaltAction, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
     WantedFiles,
 };
 
@@ -240,7 +240,7 @@ impl OutcomeSink for PrintingSink<'_> {
             Progress::FullDisk(text) => {
                 let fault = Fault::new(Kind::InputOutput, text);
                 self.results.borrow_mut().fault.get_or_insert(fault);
-                let _ = self.notices.0.send(Notice::Halt(Halt::Drain));
+                let _ = self.notices.0.send(Notice::Halt(HaltAction::Drain));
             }
             // `Suspect` reports that a persistent command may have given wrong replies. It needs no handling here,
             // because the worker also returns that fact when it ends, and the exit code follows from that.

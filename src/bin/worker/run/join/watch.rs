@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use wq_base::output::{Report, Verbosity};
 use wq_base::{Fault, WhenInterrupted, sleep_until, spawn};
 use wq_ledger::DigestFile;
-use wq_slots::sink::{Halt, Notice};
+use wq_slots::sink::{HaltAction, Notice};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -110,10 +110,10 @@ fn reason_to_leave(
     current: &Job,
     may_halt: bool,
     lists: &mut ListComparer,
-) -> Option<(Halt, String)> {
+) -> Option<(HaltAction, String)> {
     let record = &current.record;
     if !is_same_work(record, &joined.record) {
-        return Some((Halt::Terminate, OTHER_COMMAND.to_owned()));
+        return Some((HaltAction::Terminate, OTHER_COMMAND.to_owned()));
     }
 
     // A worker may go on after `worker run` has stopped early, unless the job has `--halt` or `--output`.
@@ -129,7 +129,7 @@ fn reason_to_leave(
     // Only `worker run` counts the outcomes for `--halt`. It has stopped, so this worker must stop too.
     if may_halt {
         return Some((
-            Halt::Drain,
+            HaltAction::Drain,
             "it has --halt, and its run has stopped, so nothing checks the --halt condition"
                 .to_owned(),
         ));
@@ -141,7 +141,7 @@ fn reason_to_leave(
 
 /// Looks for a newer job with the same `--output` and some of the same inputs, as when the user has started the command
 /// line again, perhaps with a corrected command. This worker must then leave, or both jobs would make those files.
-fn reason_to_yield(current: &Job, lists: &mut ListComparer) -> Option<(Halt, String)> {
+fn reason_to_yield(current: &Job, lists: &mut ListComparer) -> Option<(HaltAction, String)> {
     let record = &current.record;
     let is_successor = |other: &Job| {
         other.record.started_ms > record.started_ms
@@ -159,9 +159,9 @@ fn reason_to_yield(current: &Job, lists: &mut ListComparer) -> Option<(Halt, Str
     // If the newer job has a different command, terminate the running commands at once. That job would otherwise
     // consider the files from the old command up to date.
     if is_same_work(&successor.record, record) {
-        Some((Halt::Drain, reason))
+        Some((HaltAction::Drain, reason))
     } else {
-        Some((Halt::Terminate, reason))
+        Some((HaltAction::Terminate, reason))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use wq_base::ExitCode;
 use wq_sender::{HaltMode, ResultCounts};
-use wq_slots::sink::Halt;
+use wq_slots::sink::HaltAction;
 
 pub struct Halting {
     policy: wq_sender::Halt,
@@ -32,7 +32,7 @@ impl Halting {
 
     /// Returns how to halt when the `counts` first reach the threshold, and `None` otherwise. A threshold in percent
     /// needs the `length` of the list.
-    pub fn check(&mut self, counts: ResultCounts, length: Option<u64>) -> Option<Halt> {
+    pub fn check(&mut self, counts: ResultCounts, length: Option<u64>) -> Option<HaltAction> {
         let is_due = counts.total() > 0 && self.policy.is_due(counts, length);
         if !is_due || self.decisive.is_some() {
             return None;
@@ -40,8 +40,8 @@ impl Halting {
 
         self.decisive = Some(counts);
         Some(match self.policy.mode {
-            HaltMode::Now => Halt::Terminate,
-            HaltMode::Soon | HaltMode::Never => Halt::Drain,
+            HaltMode::Now => HaltAction::Terminate,
+            HaltMode::Soon | HaltMode::Never => HaltAction::Drain,
         })
     }
 

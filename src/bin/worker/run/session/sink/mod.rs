@@ -34,7 +34,7 @@ use wq_base::{Fault, Kind, WhenInterrupted, interrupt_handle, lock, sleep_until,
 use wq_files::transfer::InputCheck;
 use wq_sender::ListRecord;
 use wq_slots::sink::{
-    Ending, Halt, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt,
+    Ending, HaltAction, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt,
     TaskOutcome, Waker, WantedFiles,
 };
 
@@ -84,7 +84,7 @@ struct State {
     may_end_job: bool,
     /// Whether the workers (`subscriber`) have been notified that every input has an outcome.
     was_complete: bool,
-    halt: Option<Halt>,
+    halt: Option<HaltAction>,
     /// Whether a write to `journal` has failed. The file may then end in an incomplete entry, so nothing may be
     /// appended.
     is_closed: bool,
@@ -470,7 +470,7 @@ impl OutcomeSink for LedgerSink {
             Progress::Hosts(fates) => state.observed.tally.hosts.extend(fates),
             Progress::Transferred(bytes) => state.observed.tally.transferred.add(*bytes),
             Progress::FullDisk(text) => {
-                state.fail(Halt::Drain, Fault::new(Kind::InputOutput, text));
+                state.fail(HaltAction::Drain, Fault::new(Kind::InputOutput, text));
             }
             Progress::Lines(input) => state.on_lines(*input, output),
             Progress::Suspect(positions) => state.update(|state| state.revoke_suspects(positions)),

@@ -11,7 +11,7 @@ use wq_base::output::stdout_fault;
 use wq_base::{Fault, Kind, sleep_until};
 use wq_ledger::matching::Removed;
 use wq_ledger::{Entry, Step};
-use wq_slots::sink::{Ending, Failure, Halt, Notice, Output, TaskOutcome};
+use wq_slots::sink::{Ending, Failure, HaltAction, Notice, Output, TaskOutcome};
 
 /// How long to wait for a signal after a pipe to or from this process has closed, to learn whether Ctrl+C was the
 /// cause. Ctrl+C goes to all programs of a pipeline, and may end another one just before it reaches this process.
@@ -31,11 +31,11 @@ impl State {
         });
         let (error, halt) = match maintained {
             Ok(Ok(())) => return,
-            Ok(Err(error)) => (error, Halt::Drain),
+            Ok(Err(error)) => (error, HaltAction::Drain),
             Err(error) => {
                 self.is_closed = true;
                 self.notify(Notice::Closed);
-                (error, Halt::Terminate)
+                (error, HaltAction::Terminate)
             }
         };
         self.fail(halt, self.job.cannot_write(&error));
@@ -340,7 +340,7 @@ impl State {
         let file = joblog.file();
         if let Err(error) = self.room.retry(file.path(), || file.try_append(&line)) {
             let fault = file.cannot_write(&error);
-            self.fail(Halt::Drain, fault);
+            self.fail(HaltAction::Drain, fault);
         }
     }
 
@@ -423,15 +423,15 @@ impl State {
         }
 
         if fault.kind != Kind::StdoutClosed {
-            self.fail(Halt::Drain, fault);
+            self.fail(HaltAction::Drain, fault);
         } else if sleep_until(Instant::now() + SIGNAL_DELAY, &self.signal).is_ok() {
-            self.fail(Halt::Terminate, fault);
+            self.fail(HaltAction::Terminate, fault);
         }
     }
 
-    pub(super) fn fail(&mut self, halt: Halt, fault: Fault) {
+    pub(super) fn fail(&mut self, halt: HaltAction, fault: Fault) {
         // Warn now, because the error itself is printed only after the running tasks have ended.
-        if halt == Halt::Drain && self.halt.is_none() {
+        if halt == HaltAction::Drain && self.halt.is_none() {
             let text = format!("{fault}; starting no further input");
             self.report.warn_always(&text);
         }
@@ -440,7 +440,7 @@ impl State {
         self.halt(halt);
     }
 
-    fn halt(&mut self, halt: Halt) {
+    fn halt(&mut self, halt: HaltAction) {
         if Some(halt) > self.halt {
             self.halt = Some(halt);
             self.room.on_halt();

@@ -10,12 +10,12 @@ use wq_queue::queues::QueueName;
 /// How long to wait for the workers' replies to a status request. A slower worker is counted by a later request.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(super) struct Fleet {
+pub(super) struct WorkerRequests {
     pub connector: Connector,
     pub queue: QueueName,
 }
 
-impl Fleet {
+impl WorkerRequests {
     /// Counts the queue's workers that have a free slot, including workers that `-S` has not started. A background
     /// thread calls `report` with the count, or with `None` if the workers cannot be asked.
     pub(crate) fn count_free(&self, report: impl FnOnce(Option<usize>) + Send + 'static) {

@@ -1,4 +1,4 @@
-//! Ensures that under `--rate` a task starts as soon as it gets its permit (its turn) from the rate limiter.
+//! Ensures that under `--rate` a task starts as soon as it gets its permit from the rate limiter.
 //!
 //! A task that had to wait after getting its permit could start together with later tasks, and exceed the rate. Such a
 //! wait occurs while a persistent command loads, or while a command cannot be started. So a permit is requested only
