@@ -17,6 +17,7 @@ mod plan;
 mod poll;
 mod presence;
 mod readers;
+mod remark;
 mod snapshot;
 
 pub use count::Count;
@@ -32,6 +33,8 @@ pub use plan::Workers;
 pub use poll::{Disruption, Poller};
 pub use presence::Scope;
 pub use readers::readers;
+pub use remark::Remark;
+pub(crate) use remark::Topic;
 pub(crate) use snapshot::PauseState;
 pub use snapshot::{QueueStats, Senders, Snapshot};
 

@@ -5,6 +5,7 @@ use super::delay_queues::DelayQueues;
 use super::history_reader::SENDER_TIMEOUT;
 use super::hold::describe_hold;
 use super::observation::Observation;
+use super::remark::{Remark, Topic};
 use crate::requests::{LostNode, Survey, WorkerState, WorkerStatus};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use wq_amqp::Declared;
@@ -340,12 +341,12 @@ impl Snapshot {
     }
 
     /// Returns a sentence for each condition that keeps tasks from running.
-    pub fn obstacles(&self, queue: &QueueName) -> Vec<String> {
+    pub fn obstacles(&self, queue: &QueueName) -> Vec<Remark> {
         let mut obstacles = Vec::new();
         if let Some(alarm) = &self.alarm {
-            obstacles.push(format!(
+            obstacles.push(Remark::other(format!(
                 "broker alarm ({alarm}): nothing can be sent, and workers cannot reply"
-            ));
+            )));
         }
 
         if let PauseState::Paused(Pause { at, host }) = &self.pause {
@@ -357,22 +358,25 @@ impl Snapshot {
                 _ => String::new(),
             };
             let resume = queue.hint("worker", "resume");
-            obstacles.push(format!("paused from {host}{since}, until `{resume}`"));
+            let text = format!("paused from {host}{since}, until `{resume}`");
+            obstacles.push(Remark::other(text));
         }
 
         if let Some(outage) = self.rate_outage() {
-            obstacles.push(format!(
+            obstacles.push(Remark::other(format!(
                 "--rate is blocked; if the cluster node of queue `{}` is down, start it, or run the \
                  workers without --rate: {outage}",
                 Auxiliary::Rate.name(queue)
-            ));
+            )));
         }
 
-        obstacles.extend(self.senders.describe());
+        if let Some(text) = self.senders.describe() {
+            obstacles.push(Remark::about(Topic::Senders, text));
+        }
 
         let surely_has_no_workers = self.workers.is_empty() && self.is_complete();
         if surely_has_no_workers && self.remaining() > 0 {
-            obstacles.push("no worker is connected".to_owned());
+            obstacles.push(Remark::other("no worker is connected".to_owned()));
         }
         obstacles
     }
@@ -415,7 +419,8 @@ impl Snapshot {
     /// Returns a sentence for each part of the job that could not be observed.
     pub fn blind_spots(&self) -> Vec<String> {
         let silent = self.describe_silent_consumers().into_iter();
-        silent.chain(self.other_blind_spots()).collect()
+        let others = self.other_blind_spots().into_iter();
+        silent.chain(others.map(|spot| spot.text)).collect()
     }
 
     /// Returns a sentence about the consumers that were asked and did not reply, if there are any.
@@ -433,26 +438,31 @@ impl Snapshot {
     }
 
     /// Returns a sentence for each part of the job that could not be observed, except for consumers that did not reply.
-    pub(crate) fn other_blind_spots(&self) -> Vec<String> {
-        let mut spots: Vec<_> = self.work_fault.iter().map(Fault::to_string).collect();
+    pub(crate) fn other_blind_spots(&self) -> Vec<Remark> {
+        let of_fault = |fault: &Fault| Remark::other(fault.to_string());
+
+        let mut spots: Vec<_> = self.work_fault.iter().map(of_fault).collect();
         if let Some(fault) = &self.survey_fault {
             let consumers = counted(self.silent, "consumer");
-            spots.push(format!("cannot query the workers ({consumers}): {fault}"));
+            let text = format!("cannot query the workers ({consumers}): {fault}");
+            spots.push(Remark::other(text));
         }
-        spots.extend(self.lost_node.map(|node| node.to_string()));
+        spots.extend(self.lost_node.map(|node| Remark::other(node.to_string())));
 
         if let (Some(fault), None) = (self.delays.fault(), self.in_delay_queues().exact()) {
-            spots.push(format!("cannot find all delayed tasks: {fault}"));
+            let text = format!("cannot find all delayed tasks: {fault}");
+            spots.push(Remark::other(text));
         }
         if self.hides_held_delays() {
-            spots.push(describe_hold(self.delays.hold_time()));
+            let text = describe_hold(self.delays.hold_time());
+            spots.push(Remark::about(Topic::HeldDelays, text));
         }
 
         let dead_fault = self
             .dead_fault
             .iter()
             .filter(|fault| fault.is_unavailable());
-        spots.extend(dead_fault.map(Fault::to_string));
+        spots.extend(dead_fault.map(of_fault));
         spots
     }
 

@@ -161,7 +161,8 @@ pub fn bar(percent: Option<usize>, width: usize) -> String {
 }
 
 fn alerts(view: &View) -> Vec<String> {
-    let mut alerts = view.snapshot.obstacles(view.queue);
+    let obstacles = view.snapshot.obstacles(view.queue).into_iter();
+    let mut alerts: Vec<_> = obstacles.map(|obstacle| obstacle.text).collect();
     alerts.extend(view.snapshot.describe_backoff());
     alerts.extend(view.snapshot.blind_spots());
     alerts.extend(view.snapshot.hidden_dead_letters());
