@@ -15,7 +15,7 @@
 use crate::{Entry, MAX_DIGESTS, MAX_RANGE};
 use std::io::{self, BufRead, Read as _, Seek, SeekFrom};
 use std::ops::Range;
-use wq_slots::sink::Ending;
+use wq_base::outcome::Ending;
 
 /// An upper bound on the length of an entry's first line, in bytes.
 const MAX_LINE: u64 = 100;

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::NamedTempFile;
 use wq_base::number_map::NumberMap;
-use wq_slots::sink::Output;
+use wq_base::outcome::Output;
 
 const FILE: &str = "ledger";
 

@@ -12,9 +12,9 @@ use crate::{Entry, MAX_RANGE};
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read, Seek as _, SeekFrom};
 use std::path::Path;
+use wq_base::list::position_of_id;
 use wq_base::number_map::NumberMap;
-use wq_queue::task::position_of_id;
-use wq_slots::sink::Ending;
+use wq_base::outcome::Ending;
 
 const SUCCESSES: &str = "succeeded";
 const SPOOL: &str = "spool";

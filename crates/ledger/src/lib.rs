@@ -35,7 +35,7 @@ pub use syncer::{ResultFiles, Syncer};
 use std::ops::Range;
 use turns::Turns;
 use wq_base::number_map::NumberMap;
-use wq_slots::sink::Ending;
+use wq_base::outcome::Ending;
 
 /// The first position (task number) for tasks that were added to the job's queue from outside its input list. Such
 /// tasks are numbered in the order of their outcomes.

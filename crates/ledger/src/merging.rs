@@ -6,7 +6,7 @@
 
 use crate::matching::{Digest, LOST};
 use crate::{Entry, Ledger};
-use wq_slots::sink::Ending;
+use wq_base::outcome::Ending;
 
 /// Merges the outcomes of jobs with the same command line. The jobs are added from the latest to the oldest, and are
 /// numbered from 0 in that order.

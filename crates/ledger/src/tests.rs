@@ -2,8 +2,7 @@ use super::*;
 use std::fs;
 use std::io::Read as _;
 use tempfile::TempDir;
-use wq_queue::task::{TaskOptions, Template};
-use wq_slots::sink::Output;
+use wq_base::outcome::Output;
 
 /// A job whose stdout is a string.
 struct Job {
@@ -221,19 +220,18 @@ fn the_file_keeps_little_more_than_what_is_held() {
 
 #[test]
 fn the_files_of_release_0_4_are_converted() {
-    let template = Template::new(&TaskOptions::default());
-    let ids: Vec<_> = (0..20_000)
-        .map(|_| template.task(Vec::new()).id().to_owned())
-        .collect();
+    const BATCH: &str = "5f3a9c01d2e4";
+    // These parts of task IDs hold the positions 1, 2, 4 and 20,000.
+    let ids = ["7000-8000", "7000-8001", "7000-8003", "7001-8e1f"];
     let directory = TempDir::new().unwrap();
-    let successes = [0, 1, 3, 19_999].map(|index| format!("{}\n", ids[index]));
+    let successes = ids.map(|middle| format!("019a3c5e-7b21-{middle}-{BATCH}\n"));
     fs::write(directory.path().join("succeeded"), successes.concat()).unwrap();
     let spool =
         "held 2 1\nbprinted 1 2\nprinted 2 3\nheld 4 1\nddead 5 1\neheld 7 1\ngheld 6 9\ntorn";
     fs::write(directory.path().join("spool"), spool).unwrap();
     let mut unchanged = Ledger::new(Order::OfList);
-    Journal::read(directory.path(), &template.batch(), &mut unchanged).unwrap();
-    let mut job = Job::open(directory, template.batch()).resume();
+    Journal::read(directory.path(), BATCH, &mut unchanged).unwrap();
+    let mut job = Job::open(directory, BATCH.to_owned()).resume();
     assert_eq!(job.ledger.totals(), unchanged.totals());
     assert_eq!(job.ledger.finished(), [1..3, 4..5, 20_000..20_001]);
     job.succeed(3, "c");

@@ -5,7 +5,7 @@ use crate::Ledger;
 use ring::digest::{Context, SHA256, digest};
 use std::collections::VecDeque;
 use std::mem;
-use wq_sender::ListRecord;
+use wq_base::list::ListRecord;
 
 /// The first 128 bits of an input's SHA-256.
 pub type Digest = [u8; 16];

@@ -4,7 +4,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::io::Cursor;
-use wq_slots::sink::Ending;
+use wq_base::outcome::Ending;
 
 /// One call of the long form. Each byte of its list is an input.
 #[derive(Clone, Debug)]

@@ -1,12 +1,12 @@
 //! A task, and what its properties say about its origin.
 
-use super::position::{MAX_POSITION_OF_ID, position_of_uuid};
 use bytes::Bytes;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use uuid::Uuid;
 use wq_amqp::origin::Origin;
 use wq_amqp::{Delivery, Properties};
 use wq_base::line;
+use wq_base::list::{MAX_POSITION_OF_ID, position_of_uuid};
 
 /// A task to publish, or one that was delivered.
 #[derive(Clone, Debug, PartialEq)]

@@ -5,7 +5,6 @@ mod body;
 mod group;
 pub mod headers;
 mod message;
-mod position;
 mod template;
 mod trace;
 mod user_header;
@@ -13,10 +12,10 @@ mod user_header;
 pub use batches::Batches;
 pub use body::{TaskBody, without_body};
 pub use message::Task;
-pub use position::{MAX_POSITION_OF_ID, position_of_id};
 pub use template::{MAX_BATCH, TaskOptions, Template, new_batch};
 pub use trace::{TRACE_CONTEXT, is_valid_trace_value, trace_headers};
 pub use user_header::{Header, SHORT_STRING_MAX, ShortString};
+pub use wq_base::list::{MAX_POSITION_OF_ID, position_of_id};
 pub use wq_base::{join_values, line, split_values};
 
 #[cfg(test)]

@@ -2,13 +2,13 @@
 
 use super::headers;
 use super::message::Task;
-use super::position::MAX_POSITION_OF_ID;
 use super::user_header::{Header, ShortString};
 use std::cell::Cell;
 use std::num::NonZeroU32;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use uuid::{Builder, Uuid};
 use wq_amqp::Properties;
+use wq_base::list::MAX_POSITION_OF_ID;
 
 /// The largest possible batch ID, the 48-bit number that all tasks of one `new_task` call share.
 pub const MAX_BATCH: u64 = 0xffff_ffff_ffff;
@@ -141,4 +141,19 @@ fn seconds_since_1970() -> u64 {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .map_or(0, |since| since.as_secs())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use wq_base::list::position_of_id;
+
+    #[test]
+    fn generated_ids_hold_the_positions_of_their_tasks() {
+        let template = Template::new(&TaskOptions::default());
+        for position in 1..=20_000 {
+            let task = template.task(Vec::new());
+            assert_eq!(position_of_id(task.id(), &template.batch()), Some(position));
+        }
+    }
 }

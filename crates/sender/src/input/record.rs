@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::num::NonZeroU64;
+pub use wq_base::list::ListRecord;
 use wq_base::{Fault, Kind};
 
 /// The number of bytes per read. It is large enough to need few system calls, and small enough that the
@@ -10,30 +10,6 @@ use wq_base::{Fault, Kind};
 pub(super) const READ_SIZE: usize = 32 * 1024;
 
 pub(super) type Reader = Box<dyn Iterator<Item = io::Result<Chunk>> + Send>;
-
-/// One entry of a list of tasks, such as a line or a CSV row.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ListRecord {
-    /// The position in the list, counted from 1. Empty entries are counted only with `--keep-empty`.
-    pub number: u64,
-    pub body: Vec<u8>,
-    /// The terminator, such as a newline, that follows the body in the `--unsent` file. It is set
-    /// even if the input's last line had none.
-    pub end: &'static [u8],
-    /// With `worker run --output`, the position of another input whose output file has the same name.
-    pub same_output_as: Option<NonZeroU64>,
-}
-
-impl ListRecord {
-    pub fn new(number: u64, body: Vec<u8>, end: &'static [u8]) -> Self {
-        Self {
-            number,
-            body,
-            end,
-            same_output_as: None,
-        }
-    }
-}
 
 /// What happens to the empty lines, records or rows of a list.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

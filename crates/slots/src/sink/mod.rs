@@ -8,13 +8,12 @@ mod hosts;
 
 pub use hosted::Hosted;
 pub use hosts::{HostFate, HostFates};
+pub use wq_base::outcome::{Ending, Output};
 
 use crossbeam_channel::Receiver;
 use serde::{Deserialize, Serialize};
-use std::io;
 use std::ops::Range;
 use std::time::Duration;
-use wq_base::output::SpillBuffer;
 use wq_files::transfer::{ByteCounts, InputCheck};
 use wq_queue::task::Batches;
 use wq_template::Tag;
@@ -47,24 +46,6 @@ pub trait OutcomeSink {
     /// Returns the check of the inputs whose files a host asks for under `--transfer`. `None` where the job's list is not
     /// at hand.
     fn input_check(&self) -> Option<InputCheck>;
-}
-
-/// The stdout and stderr that a command has written.
-#[derive(Debug, Default)]
-pub struct Output {
-    pub stdout: SpillBuffer,
-    pub stderr: SpillBuffer,
-}
-
-impl Output {
-    pub fn is_empty(&self) -> bool {
-        self.stdout.is_empty() && self.stderr.is_empty()
-    }
-
-    pub fn append(&mut self, more: &Self) -> io::Result<()> {
-        more.stdout.copy_to(&mut self.stdout)?;
-        more.stderr.copy_to(&mut self.stderr)
-    }
 }
 
 /// The settings of `worker run` that its workers must apply.
@@ -201,31 +182,6 @@ pub struct Attempt {
     /// The task's body, which may be truncated. `body_size` is its full size in bytes.
     pub body: Vec<u8>,
     pub body_size: usize,
-}
-
-/// How a task has ended.
-#[derive(
-    Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, strum::AsRefStr, strum::EnumString,
-)]
-#[strum(serialize_all = "lowercase")]
-pub enum Ending {
-    Done,
-    /// The task has succeeded, but not at its first attempt.
-    Retried,
-    /// The task was cancelled or dropped.
-    Discarded,
-    Dead,
-}
-
-impl Ending {
-    pub fn is_success(self) -> bool {
-        matches!(self, Self::Done | Self::Retried)
-    }
-
-    /// Whether the task must not run again. This is false for a dead letter, which may be replayed.
-    pub fn is_final(self) -> bool {
-        self != Self::Dead
-    }
 }
 
 /// Whether a task's outcome has been recorded, so that the worker may acknowledge the task.
