@@ -5,11 +5,9 @@
 //! - [`entry`]: the command line, which chooses one of the modules below.
 //! - [`run`]: `worker run`, which composes a sender, workers, a broker and a ledger into a whole job.
 //! - [`consume`]: starts a worker in this process, or workers on the hosts of `-S`.
-//! - [`admin`]: the subcommands, such as `status`, `wait`, `pause` and `dead`.
 
 #![allow(unreachable_pub, reason = "a program exports nothing")]
 
-mod admin;
 mod consume;
 mod entry;
 mod run;

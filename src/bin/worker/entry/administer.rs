@@ -2,11 +2,11 @@
 
 use super::args::EntryArgs;
 use super::likely_job::{self, Guess, Presence};
-use crate::admin::management::Address;
-use crate::admin::{self, AdminAction, Config, Refresh, Steering};
 use crate::run::{self, AddedWorkers, Advice, Job};
 use serde_json::json;
 use work_queue::cli::Common;
+use wq_admin::management::Address;
+use wq_admin::{self as admin, AdminAction, Config, Refresh, Steering};
 use wq_amqp::connector::RetryFor;
 use wq_base::output::Report;
 use wq_base::{ExitCode, Fault, Kind, SignalEscalation, on_signal, terms};

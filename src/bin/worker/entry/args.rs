@@ -1,14 +1,15 @@
 //! The command line of `worker`: the options of a worker, or a subcommand.
 
+use super::admin_args::{AdminCommand, AdminFlags};
 use super::broker_args::BrokerArgs;
 use super::guesses;
-use crate::admin::{AdminAction, AdminCommand, AdminFlags};
 use crate::consume::{HOST_LIST_TIP, WorkerArgs};
 use crate::run::{self, JobsArgs, RunArgs};
 use clap::builder::Resettable;
 use clap::{Command, Parser, Subcommand};
 use std::ffi::OsString;
 use work_queue::cli::{CommandLine, Common, GivenOption};
+use wq_admin::AdminAction;
 use wq_queue::queues::QueueName;
 
 const USAGE: &str = "worker [OPTIONS] [-- COMMAND [ARG]...]

@@ -1,10 +1,10 @@
 //! Guesses which job a user means when a subcommand is given without `--job`.
 
 use super::args::EntryArgs;
-use crate::admin::AdminAction;
 use crate::run;
 use std::env;
 use std::io::{self, IsTerminal as _};
+use wq_admin::AdminAction;
 use wq_amqp::connector::{Connector, RetryFor};
 use wq_base::output::{Report, is_stdout_piped};
 use wq_base::{Kind, interrupt_handle, quoted};

@@ -1,5 +1,6 @@
 //! The entry point of the `worker` command, which dispatches a command line to a subcommand or to the worker itself.
 
+mod admin_args;
 mod administer;
 mod args;
 mod broker_args;
@@ -10,7 +11,6 @@ mod likely_job;
 pub use args::EntryArgs;
 pub use helpers::run_if_helper;
 
-use crate::admin::{Config, ProgressDisplay};
 use crate::consume::WorkerArgs;
 use crate::{consume, run};
 use administer::administer;
@@ -19,6 +19,7 @@ use std::env;
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 use work_queue::{cli, new_task};
+use wq_admin::{Config, ProgressDisplay};
 use wq_amqp::connector::RetryFor;
 use wq_base::output::Report;
 use wq_base::{ExitCode, inherited, interrupt_handle, keep_hangup_ignored};

@@ -3,12 +3,12 @@
 use super::destination;
 use super::store::{Job, Store, file_name};
 use super::whole_line::whole_line;
-use crate::admin;
 use crate::run::line::call::BrokerOptions;
 use crate::run::line::name::Name;
 use crate::run::line::scope::{Scope, within};
 use std::time::Duration;
 use work_queue::cli::{Common, GivenOption, without_password};
+use wq_admin as admin;
 use wq_amqp::connector::{Connector, RetryFor};
 use wq_amqp::{Connection, Route};
 use wq_base::output::Report;

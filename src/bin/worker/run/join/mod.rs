@@ -21,10 +21,10 @@ use super::line::scope::{Scope, within};
 use super::line::work::Work;
 use crate::consume;
 
-use crate::admin::{self, ProgressDisplay};
 use crate::consume::JobEnd;
 use sink::{PrintingSink, Results};
 use std::cell::RefCell;
+use wq_admin::{self as admin, ProgressDisplay};
 use wq_base::terms;
 
 use watch::Sequel;

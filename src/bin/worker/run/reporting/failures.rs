@@ -1,8 +1,8 @@
 //! Collects the inputs that have failed in this run of a job, and describes them for the final summary.
 
-use crate::admin::CauseSummary;
-use crate::admin::overview::{self, ERROR_WIDTH, MAX_CAUSES};
 use std::collections::{BTreeMap, HashMap};
+use wq_admin::CauseSummary;
+use wq_admin::overview::{self, ERROR_WIDTH, MAX_CAUSES};
 use wq_base::counted;
 use wq_base::output::without_middle;
 use wq_slots::sink::Failure;

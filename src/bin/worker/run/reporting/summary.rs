@@ -2,8 +2,6 @@
 
 use super::failures::Failures;
 use super::tally::Tally;
-use crate::admin::columns::compact;
-use crate::admin::{self};
 use crate::run::job::broker::Broker;
 use crate::run::job::destination::latest_redirection;
 use crate::run::job::next_step::with_caveats;
@@ -12,6 +10,8 @@ use crate::run::job::progress::figures::{DOUBTFUL, Figures, INCOMPLETE, JobStatu
 use crate::run::job::progress::restarts::Restarted;
 use crate::run::job::record::End;
 use crate::run::job::store::Job;
+use wq_admin as admin;
+use wq_admin::columns::compact;
 use wq_ledger::{Counts, Totals};
 
 use std::time::Duration;

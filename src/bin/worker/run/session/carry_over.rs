@@ -3,7 +3,6 @@
 //! Added workers see the new list in the job's record, and then start no task of the earlier list. The tasks that they
 //! are still running are *carried over*: they count as part of the new list, which leaves out their inputs.
 
-use crate::admin::{self, AdminAction, CancelSyntax, CancelTarget};
 use crate::run::job::broker::admin_config;
 use crate::run::job::progress::added_workers::AddedWorkers;
 use crate::run::job::progress::arrivals::MissingFiles;
@@ -13,6 +12,7 @@ use crate::run::job::store::Job;
 use crate::run::join::DEPARTURE_TIME;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+use wq_admin::{self as admin, AdminAction, CancelSyntax, CancelTarget};
 use wq_amqp::connector::Connector;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{Fault, sleep_until};

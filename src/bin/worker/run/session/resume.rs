@@ -3,7 +3,6 @@
 use super::signals::Signals;
 use super::sink::LedgerSink;
 use super::{Origin, Session};
-use crate::admin::{self, AdminAction, Selection};
 use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::directory::{exec_in_directory, relocate};
 use crate::run::job::lookup::choice::{self, Choice};
@@ -22,6 +21,7 @@ use crate::run::line::request::RunRequest;
 use crate::run::line::work::Work;
 use crate::run::reporting::joblog;
 use work_queue::cli::{Common, GivenOption};
+use wq_admin::{self as admin, AdminAction, Selection};
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind, counted, interrupt_handle, working_directory};
 use wq_observer::observe::Leftovers;

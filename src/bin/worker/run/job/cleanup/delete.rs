@@ -1,7 +1,6 @@
 //! Deletes the jobs that the user asks for, whatever their state, and whether or not a broker has their queues.
 
 use super::Extent;
-use crate::admin::{self, AdminAction, Consent};
 use crate::run::job::broker::{admin_config, deletion_config, store_of, with_connection};
 use crate::run::job::lookup::{Reach, find_job};
 use crate::run::job::progress::other_workers::Others;
@@ -10,6 +9,7 @@ use crate::run::job::store::{Job, Lock};
 use crate::run::line::name::Name;
 use serde_json::json;
 use work_queue::cli::Common;
+use wq_admin::{self as admin, AdminAction, Consent};
 use wq_amqp::connector::Connector;
 use wq_base::output::progress::SendBar;
 use wq_base::output::{Report, Verbosity};

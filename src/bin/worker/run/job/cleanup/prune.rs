@@ -1,12 +1,12 @@
 //! Deletes old jobs that have succeeded. If `--resume` may still need a job's outcomes, only its queues are deleted.
 
 use super::{Extent, superseded};
-use crate::admin;
 use crate::run::job::broker::deletion_config;
 use crate::run::job::record::transition::Transition;
 use crate::run::job::record::{Kinship, Record};
 use crate::run::job::store::Job;
 use std::collections::HashSet;
+use wq_admin as admin;
 use wq_amqp::connector::Connector;
 use wq_base::Fault;
 use wq_base::output::Report;

@@ -1,7 +1,6 @@
 //! Chooses the job that `--resume` continues.
 
 use super::{jobs_elsewhere, on_other_machine};
-use crate::admin::columns::compact;
 use crate::run::job::broker::Broker;
 use crate::run::job::progress::figures::INCOMPLETE;
 use crate::run::job::record::word::display;
@@ -11,6 +10,7 @@ use std::io::{self, IsTerminal as _};
 use std::thread;
 use std::time::Duration;
 use work_queue::cli::Common;
+use wq_admin::columns::compact;
 use wq_amqp::Connection;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, working_directory};

@@ -3,10 +3,10 @@
 
 use super::added_workers::AddedWorkers;
 use super::arrivals::{Arrivals, MissingFiles};
-use crate::admin;
 use crate::run::job::record::Record;
 use crate::run::job::store::Job;
 use std::collections::{BTreeSet, HashMap};
+use wq_admin as admin;
 use wq_base::number_map::NumberMap;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{Fault, Kind, counted, refusal};

@@ -4,7 +4,6 @@
 use super::decision::{self, ListFacts, Step};
 use super::gather::Gathered;
 use super::{Call, line, messages};
-use crate::admin;
 use crate::run::job::broker::{Broker, with_connection};
 use crate::run::job::progress::other_jobs::merge;
 use crate::run::job::record::End;
@@ -16,6 +15,7 @@ use crate::run::session::feed::Content;
 use crate::run::session::later_list::LaterList;
 use crate::run::session::review::{Changes, Fingerprints, Repeats, Review};
 use std::path::PathBuf;
+use wq_admin as admin;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, interrupt_handle, private_broker};
 use wq_ledger::merging::Verdicts;

@@ -1,0 +1,125 @@
+//! The subcommands of `worker` that show, steer and delete a queue.
+//!
+//! This crate runs no task, and knows a job of `worker run` only as a queue. Start reading at [`run`], which carries out
+//! an [`AdminAction`] on the queue of a [`Config`].
+//!
+//! - `status`, `status_line` and `wait` show how far the workers have got. `stats_poller` adds the counts of the
+//!   [`management`] API.
+//! - `steer` pauses, resumes, resizes and stops workers, and `cancel` cancels tasks. `recording` stores a pause or a
+//!   cancellation, and `not_obeying` names the workers that cannot read it.
+//! - `dead` shows, replays and drops dead letters.
+//! - `history_view` shows the history.
+//! - `purge` and `delete` remove tasks and queues.
+
+mod cancel;
+mod config;
+mod dead;
+mod delete;
+mod history_view;
+pub mod management;
+mod not_obeying;
+mod purge;
+mod recording;
+mod stats_poller;
+mod status;
+mod status_line;
+mod steer;
+mod wait;
+
+pub use cancel::{CancelSyntax, CancelTarget, is_batch_id};
+pub use config::{Config, Consent, RETRY_FOR, Refresh};
+pub use dead::{
+    CauseSummary, Selection, Terminator, causes, note_awaiting_retry, note_causes,
+    note_retry_causes, overview, retry_causes,
+};
+pub use delete::delete_if_empty;
+pub use history_view::{Filter, Period, attempts, awaiting_retry};
+pub use status::{ProgressDisplay, columns, terminal_size};
+pub use steer::Steering;
+pub use wq_observer::completion::core::OnUnknown;
+
+use wq_base::output::Report;
+use wq_base::{ExitCode, Fault, Kind, is_interrupted};
+
+/// An administrative command, whether it was given as a subcommand or as a flag.
+#[derive(Clone, Debug)]
+pub enum AdminAction {
+    Status(Refresh),
+    Wait(OnUnknown),
+    /// Print the queue's counts on one line (`worker --status`).
+    StatusLine(Refresh),
+    Steer(Steering),
+    Cancel(CancelTarget, CancelSyntax),
+    SummarizeDead(Selection),
+    ListDead(Selection),
+    ListDeadBodies(Selection, Terminator),
+    ReplayDead(Selection),
+    DropDead(Selection, Consent),
+    SummarizeHistory(Period),
+    ListHistory(Filter),
+    ListHistoryAsCsv(Filter),
+    /// Print the log of the task with this ID, body or part of a body (`worker logs`).
+    PrintLog(Vec<u8>),
+    Purge(Consent),
+    Delete(Consent),
+}
+
+impl AdminAction {
+    /// Whether this action only displays information. `Wait` does not count, because scripts act when it ends.
+    pub fn only_shows(&self) -> bool {
+        matches!(
+            self,
+            Self::Status(_)
+                | Self::SummarizeDead(_)
+                | Self::ListDead(_)
+                | Self::ListDeadBodies(..)
+                | Self::SummarizeHistory(_)
+                | Self::ListHistory(_)
+                | Self::ListHistoryAsCsv(_)
+                | Self::PrintLog(_)
+        )
+    }
+}
+
+/// Carries out `action`, and flushes its output. Fails if the action fails or its output cannot be written.
+pub fn run(action: AdminAction, config: &Config, report: &mut Report) -> Result<ExitCode, Fault> {
+    let has_own_format = matches!(
+        action,
+        AdminAction::ListDeadBodies(..) | AdminAction::ListHistoryAsCsv(_)
+    );
+    if has_own_format && report.is_json() {
+        let text = "--bodies and --csv cannot be combined with --log-format json";
+        return Err(Fault::new(Kind::Config, text));
+    }
+
+    let result = match action {
+        AdminAction::Status(refresh) => status::run(config, refresh, report),
+        AdminAction::Wait(on_unknown) => wait::run(config, on_unknown, report),
+        AdminAction::StatusLine(refresh) => status_line::run(config, refresh, report),
+        AdminAction::Steer(steering) => steer::run(config, &steering, report),
+        AdminAction::Cancel(target, syntax) => cancel::run(config, target, syntax, report),
+        AdminAction::SummarizeDead(selection) => dead::summarize(config, &selection, report),
+        AdminAction::ListDead(selection) => dead::list(config, &selection, report),
+        AdminAction::ListDeadBodies(selection, end) => {
+            dead::list_bodies(config, &selection, end, report)
+        }
+        AdminAction::ReplayDead(selection) => dead::replay(config, &selection, report),
+        AdminAction::DropDead(selection, consent) => {
+            dead::discard(config, &selection, consent, report)
+        }
+        AdminAction::SummarizeHistory(period) => history_view::summarize(config, &period, report),
+        AdminAction::ListHistory(filter) => history_view::list(config, &filter, report),
+        AdminAction::ListHistoryAsCsv(filter) => history_view::list_csv(config, &filter, report),
+        AdminAction::PrintLog(text) => history_view::print_log(config, &text, report),
+        AdminAction::Purge(consent) => purge::run(config, consent, report),
+        AdminAction::Delete(consent) => delete::run(config, consent, report),
+    };
+
+    report.flush();
+    // A signal closes the connection, so a pending request fails as if the broker were lost.
+    result.map_err(|fault| match fault.kind {
+        Kind::Lost if is_interrupted(config.interrupt()) => Fault::interrupted(),
+        _ => fault,
+    })?;
+    report.result().map(|()| ExitCode::DONE)
+}
