@@ -11,13 +11,7 @@ use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 use std::process::{self, Command};
 use wq_base::helper::own_executable;
-use wq_base::{CONCEALED, disable_process_inspection};
-
-/// RabbitMQ's default credentials, which are not masked in the process's arguments. They are public, so hiding them is
-/// not worth the millisecond that re-executing the process takes.
-const DEFAULT_CREDENTIALS: &str = "guest:guest";
-
-const MASK: &str = "***";
+use wq_base::{CONCEALED, disable_process_inspection, without_password};
 
 /// The URL schemes of a broker and of its management API.
 const SCHEMES: [&str; 4] = ["amqp://", "amqps://", "http://", "https://"];
@@ -109,27 +103,6 @@ fn mask_urls(text: &str) -> String {
     }
 
     masked
-}
-
-/// Masks everything in `url` that could belong to the password, even if an unencoded `@` or `#`
-/// makes the URL invalid.
-pub fn without_password(url: &str) -> String {
-    match split_at_password(url) {
-        Some((scheme, user, address)) => format!("{scheme}://{user}:{MASK}@{address}"),
-        None => url.to_owned(),
-    }
-}
-
-/// Returns the scheme, user and address of a URL whose password is a secret.
-fn split_at_password(url: &str) -> Option<(&str, &str, &str)> {
-    let (scheme, rest) = url.split_once("://")?;
-    let (credentials, address) = rest.rsplit_once('@')?;
-    if credentials == DEFAULT_CREDENTIALS {
-        return None;
-    }
-
-    let (user, _) = credentials.split_once(':')?;
-    Some((scheme, user, address))
 }
 
 /// Returns a `(secret, replacement)` pair for each argument that has a URL with a password, for redacting error

@@ -1,10 +1,10 @@
 //! The trait by which a binary describes its command line, and the clap commands that are built from it.
 
 use super::common::Common;
-use super::given::GivenOption;
 use anstyle::Style;
 use clap::{Arg, Args as _, Command, Parser};
 use std::ffi::OsString;
+use wq_options::GivenOption;
 
 /// The options of the main command that the help of each subcommand repeats.
 const REPEATED_OPTIONS: [&str; 4] = ["url", "queue", "job", "log_format"];

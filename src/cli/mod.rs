@@ -8,18 +8,18 @@ mod choices;
 mod common;
 mod definition;
 mod generate;
-mod given;
 mod manual;
 mod parse;
+mod reparse;
 mod tab_completion;
 
-pub use arguments::without_password;
 pub use artifact::Generate;
 pub use choices::Choices;
 pub use common::{Common, QUEUE_TYPES};
 pub use definition::CommandLine;
-pub use given::{GivenOption, parse_options};
-pub use wq_base::{CONCEALED, disable_process_inspection, positive};
+pub use reparse::parse_options;
+pub use wq_base::{CONCEALED, disable_process_inspection, positive, without_password};
+pub use wq_options::GivenOption;
 
 use anyhow::Result;
 use arguments::secrets;

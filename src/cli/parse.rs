@@ -2,7 +2,6 @@
 
 use super::arguments::secrets;
 use super::definition::{CommandLine, command, command_for_help};
-use super::given::{GivenOption, is_given};
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgMatches, Command, Error};
@@ -10,6 +9,7 @@ use std::ffi::OsString;
 use std::io::{self, Write as _};
 use std::process;
 use wq_base::{escape, redact, stdio};
+use wq_options::{GivenOption, is_given};
 
 /// The hyphen, and the dashes that web pages replace it with.
 const DASHES: [char; 4] = ['-', '\u{2013}', '\u{2014}', '\u{2212}'];

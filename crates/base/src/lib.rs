@@ -45,7 +45,7 @@ mod time;
 
 pub use body_line::{line, truncated_line};
 pub use body_values::{join_values, split_values};
-pub use concealment::{CONCEALED, disable_process_inspection};
+pub use concealment::{CONCEALED, disable_process_inspection, without_password};
 pub use endpoint::{AuthMechanism, Endpoint, Scheme, UrlOptions, split_urls, with_password};
 pub use fault::{ExitCode, Fault, Kind, Limit, Reply};
 pub use file::{MOVE_STATE, read_bounded, replace_file, state_home, try_lock, working_directory};

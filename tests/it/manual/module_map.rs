@@ -102,7 +102,7 @@ fn each_module_imports_only_those_below_it() {
 }
 
 #[test]
-fn no_crate_uses_clap_and_only_amqp_uses_the_client_library() {
+fn only_options_uses_clap_and_only_amqp_uses_the_client_library() {
     let crates = fs::read_dir(env::root().join("crates")).unwrap();
     let folders = crates
         .map(|entry| entry.unwrap().path())
@@ -119,7 +119,7 @@ fn no_crate_uses_clap_and_only_amqp_uses_the_client_library() {
         assert_eq!(uses_client, folder.ends_with("crates/amqp"), "{manifest}");
         assert_eq!(
             dependencies.contains("clap"),
-            folder == env::root(),
+            folder == env::root() || folder.ends_with("crates/options"),
             "{manifest}"
         );
     }

@@ -8,8 +8,9 @@ use crate::run::{self, JobsArgs, RunArgs};
 use clap::builder::Resettable;
 use clap::{Command, Parser, Subcommand};
 use std::ffi::OsString;
-use work_queue::cli::{CommandLine, Common, GivenOption};
+use work_queue::cli::{CommandLine, Common};
 use wq_admin::AdminAction;
+use wq_options::GivenOption;
 use wq_queue::queues::QueueName;
 
 const USAGE: &str = "worker [OPTIONS] [-- COMMAND [ARG]...]

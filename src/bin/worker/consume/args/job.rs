@@ -4,8 +4,8 @@
 //! to the hosts.
 
 use super::WorkerArgs;
-use work_queue::cli::GivenOption;
 use wq_consumer::concurrency;
+use wq_options::GivenOption;
 use wq_queue::queues::QueueName;
 
 /// The `--concurrency` of one slot per CPU. Each host counts its own CPUs.

@@ -2,10 +2,11 @@
 
 use super::WorkerArgs;
 use std::ffi::OsString;
-use work_queue::cli::{Common, GivenOption};
+use work_queue::cli::Common;
 use wq_amqp::connector::RetryFor;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind};
+use wq_options::GivenOption;
 use wq_ssh::{BrokerAccess, LaunchConfig};
 
 /// The options of `worker -S` that are not passed on unchanged to the workers on the hosts.

@@ -11,11 +11,12 @@ use clap::Args;
 pub use command::CommandArgs;
 pub use remote::{HOST_LIST_TIP, RemoteArgs, workdir};
 pub use work::WorkArgs;
-use work_queue::cli::{Common, GivenOption};
+use work_queue::cli::Common;
 use wq_amqp::connector::RetryFor;
 use wq_base::Fault;
 use wq_base::output::Report;
 use wq_observer::observe::JobQueues;
+use wq_options::GivenOption;
 use wq_slots::sink::Hosted;
 
 #[derive(Args, Debug)]

@@ -4,18 +4,20 @@ use super::destination;
 use super::store::{Job, Store, file_name};
 use super::whole_line::whole_line;
 use crate::run::line::call::BrokerOptions;
-use crate::run::line::name::Name;
-use crate::run::line::scope::{Scope, within};
 use std::time::Duration;
-use work_queue::cli::{Common, GivenOption, without_password};
+use work_queue::cli::Common;
 use wq_admin as admin;
 use wq_amqp::connector::{Connector, RetryFor};
 use wq_amqp::{Connection, Route};
 use wq_base::output::Report;
 use wq_base::{
     Endpoint, Fault, Kind, Scheme, WhenInterrupted, quoted, request_stop, split_urls, state_home,
+    without_password,
 };
 use wq_observer::observe::JobQueues;
+use wq_options::GivenOption;
+use wq_options::name::Name;
+use wq_options::scope::{Scope, within};
 use wq_private_broker as private;
 use wq_private_broker::ownership::check_state_owner;
 use wq_queue::queues::{Declare, QueueName, WorkQueue};

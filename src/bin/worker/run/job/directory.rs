@@ -3,8 +3,6 @@
 
 use super::record::transition::Transition;
 use super::store::Job;
-use crate::run::line::name::{Name, is_one_of};
-use crate::run::line::scope::{Scope, within};
 use crate::run::line::work::Work;
 use std::convert::Infallible;
 use std::ffi::OsString;
@@ -12,9 +10,12 @@ use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::path::{self, Path, PathBuf};
 use std::process::Command;
-use work_queue::cli::{Common, GivenOption};
+use work_queue::cli::Common;
 use wq_base::helper::own_executable;
 use wq_base::{CONCEALED, Fault, Kind, working_directory};
+use wq_options::GivenOption;
+use wq_options::name::{Name, is_one_of};
+use wq_options::scope::{Scope, within};
 
 /// Replaces this process with a new instance of this program in the working directory of `job`, so that the job's
 /// commands inherit the right `PWD`. The new arguments are `call` (such as `run --resume=NAME`), then the `given`

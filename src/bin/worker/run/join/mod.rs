@@ -16,10 +16,10 @@ use super::job::progress::added_workers::AddedWorkers;
 use super::job::record::word::display;
 use super::job::store::Job;
 use super::line::call::CallOptions;
-use super::line::name::{Name, is_one_of};
-use super::line::scope::{Scope, within};
 use super::line::work::Work;
 use crate::consume;
+use wq_options::name::{Name, is_one_of};
+use wq_options::scope::{Scope, within};
 
 use crate::consume::JobEnd;
 use sink::{PrintingSink, Results};
@@ -28,12 +28,13 @@ use wq_admin::{self as admin, ProgressDisplay};
 use wq_base::terms;
 
 use watch::Sequel;
-use work_queue::cli::{Common, GivenOption};
+use work_queue::cli::Common;
 use wq_base::output::Report;
 use wq_base::{
     ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, keep_hangup_ignored, on_signal,
     working_directory,
 };
+use wq_options::GivenOption;
 use wq_queue::queues::QueueName;
 
 /// The categories of options that the user may give with `worker --job`. All other options come from the job.

@@ -1,8 +1,6 @@
 //! The command lines of `worker run` and `worker jobs`.
 
-use super::name::Name;
 use super::options::RunOptions;
-use super::scope::Scope;
 use super::{advice, spellings};
 use crate::consume::WorkerArgs;
 use clap::builder::Resettable::Reset;
@@ -11,9 +9,11 @@ use clap::{Arg, ArgAction, Args, Command, ValueHint, value_parser};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
-use work_queue::cli::GivenOption;
 use work_queue::new_task::NewTaskArgs;
 use wq_base::duration;
+use wq_options::GivenOption;
+use wq_options::name::Name;
+use wq_options::scope::Scope;
 use wq_queue::queues::QueueName;
 
 const USAGE: &str = "worker run [OPTIONS] COMMAND [ARG]... ::: INPUT...
@@ -215,5 +215,32 @@ fn joblog_name(path: PathBuf) -> Result<PathBuf, &'static str> {
     match path.as_os_str().as_encoded_bytes() {
         b"-" | [b'+', ..] => Err("it must name a file; only --resume appends to the log"),
         _ => Ok(path),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use strum::IntoEnumIterator as _;
+
+    #[test]
+    fn each_name_is_an_option_of_a_run() {
+        let run = RunArgs::augment_args(Command::new("run"));
+        for name in Name::iter() {
+            let mut options = run.get_arguments();
+            let exists = options.any(|option| option.get_long() == Some(name.as_str()));
+            assert!(exists, "{name:?}");
+        }
+    }
+
+    #[test]
+    fn each_option_has_one_declared_scope() {
+        let run = RunArgs::augment_args(Command::new("run"));
+        let options = run.get_arguments();
+        let mut accepted: Vec<_> = options.filter_map(Arg::get_long).collect();
+        let mut declared: Vec<_> = Scope::all_names().collect();
+        accepted.sort_unstable();
+        declared.sort_unstable();
+        assert_eq!(accepted, declared);
     }
 }

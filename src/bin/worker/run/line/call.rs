@@ -1,15 +1,16 @@
 //! The typed options with which a call works on a job.
 
-use super::name::Name;
 use super::options::RunOptions;
-use super::scope::{Scope, within};
 use super::work::Work;
 use crate::consume::WorkerArgs;
 use clap::Args;
 use std::path::PathBuf;
-use work_queue::cli::{Common, GivenOption, parse_options};
+use work_queue::cli::{Common, parse_options};
 use wq_amqp::connector::RetryFor;
 use wq_base::{Fault, Kind};
+use wq_options::GivenOption;
+use wq_options::name::Name;
+use wq_options::scope::{Scope, within};
 use wq_queue::queues::QueueName;
 
 /// The exit codes with which a shell reports a program that is unusable or missing.

@@ -4,14 +4,14 @@
 //! stays plain text. Users' scripts rely on both rules.
 
 use super::advice::PERL_TIP;
-use super::name::{Name, is_one_of};
-use super::scope::{Scope, within};
 use super::work::Work;
 use crate::consume::CommandArgs;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 use work_queue::cli::parse_options;
+use wq_options::name::{Name, is_one_of};
+use wq_options::scope::{Scope, within};
 use wq_slots::{exported_function, find_program};
 
 /// Commands that only a shell has.

@@ -1,11 +1,12 @@
 //! Separates the command from its input lists, and builds the `new_task` arguments that send the inputs.
 
-use super::name::Name;
 use super::request::{RunRequest, is_separator};
-use super::scope::{Scope, within};
 use std::ffi::OsString;
-use work_queue::cli::{GivenOption, parse_options};
+use work_queue::cli::parse_options;
 use work_queue::new_task::NewTaskArgs;
+use wq_options::GivenOption;
+use wq_options::name::Name;
+use wq_options::scope::{Scope, within};
 use wq_sender::{CombinedList, Link, ValueSource};
 
 /// Returns the command of `request`, and the lists of `-a`, `:::` and `::::` in GNU parallel's order.

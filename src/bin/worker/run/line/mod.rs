@@ -1,9 +1,8 @@
 //! Parses the command line that the user typed, and turns it into a plan.
 //!
-//! - `args` defines the arguments, and `spellings` adds GNU parallel's names for them. Each option has a `scope` and a
-//!   place in the `help`.
+//! - `args` defines the arguments, and `spellings` adds GNU parallel's names for them. Each option has a place in the
+//!   `help`.
 //! - The `request` is what a line asks for. `form` tells the name of a job from the start of a command.
-//! - `name` finds an option among the words of a line or of a record.
 //! - `options` has what only a run offers: halting, tags and live output.
 //! - The `plan` follows from the `inputs` and the `command`, and a `dry_run` prints it. `work` is the command with the
 //!   options that a job records, and `call` parses them for the workers of this call.
@@ -17,11 +16,9 @@ pub(super) mod dry_run;
 pub(super) mod form;
 pub(super) mod help;
 pub(super) mod inputs;
-pub(super) mod name;
 pub(super) mod options;
 pub(super) mod plan;
 pub(super) mod request;
-pub(super) mod scope;
 pub(super) mod spellings;
 mod warnings;
 pub(super) mod work;

@@ -1,7 +1,8 @@
 //! The options that only `worker run` has, such as `--tag` and `--halt`. They are stored in the job's record.
 
 use clap::Args;
-use work_queue::cli::{GivenOption, parse_options};
+use work_queue::cli::parse_options;
+use wq_options::GivenOption;
 use wq_queue::task::Batches;
 use wq_sender::{Halt, HaltMode};
 use wq_slots::sink::{JobSettings, Live, WantedFiles};

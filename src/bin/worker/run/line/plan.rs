@@ -2,15 +2,15 @@
 
 use super::args::RunArgs;
 use super::call::CallOptions;
-use super::name::{Name, is_one_of};
 use super::request::{Form, RunRequest};
-use super::scope::{Scope, within};
 use super::work::Work;
 use super::{advice, inputs, spellings, warnings};
 use crate::consume::{HOST_LIST_TIP, WorkerArgs};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use work_queue::new_task::NewTaskArgs;
+use wq_options::name::{Name, is_one_of};
+use wq_options::scope::{Scope, within};
 
 /// The options that pass an input to the command on stdin or as named fields.
 const BODY_OPTIONS: [Name; 5] = [

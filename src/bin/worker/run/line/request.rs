@@ -1,12 +1,13 @@
 //! What a command line asks of `worker run`. The options are interpreted once, here, and later steps use the result.
 
 use super::args::RunArgs;
-use super::name::Name;
 use rustix::fs::{FileType, fstat};
 use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
-use work_queue::cli::{GivenOption, QUEUE_TYPES};
+use work_queue::cli::QUEUE_TYPES;
+use wq_options::GivenOption;
+use wq_options::name::Name;
 use wq_queue::queues::{Declare, QueueName, QueueType, WorkQueue};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

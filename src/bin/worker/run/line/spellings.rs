@@ -1,12 +1,12 @@
 //! GNU parallel's spellings of options, and the short options that mean something else there.
 
 use super::advice;
-use super::name::{Name, is_one_of};
 use crate::consume::workdir;
 use clap::{Arg, value_parser};
 use std::ffi::{OsStr, OsString};
-use work_queue::cli::GivenOption;
 use wq_consumer::concurrency;
+use wq_options::GivenOption;
+use wq_options::name::{Name, is_one_of};
 use wq_slots::{exported_function, find_program};
 
 /// The number of commands that run at once with `-j 0`. In GNU parallel, `-j 0` means as many as possible, which is

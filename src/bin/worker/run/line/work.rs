@@ -1,11 +1,12 @@
 //! The command and the options of a job, as the words that its record stores.
 
-use super::name::{Name, is_among};
-use super::scope::{Scope, within};
 use crate::consume::RemoteArgs;
 use std::ffi::OsString;
 use std::path::{self, Path, PathBuf};
-use work_queue::cli::{GivenOption, parse_options};
+use work_queue::cli::parse_options;
+use wq_options::GivenOption;
+use wq_options::name::{Name, is_among};
+use wq_options::scope::{Scope, within};
 
 /// What a job runs for each task.
 #[derive(Clone, Debug)]

@@ -8,10 +8,10 @@ use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::cleanup::delete::delete_remaining_queues;
 use crate::run::job::record::Record;
 use crate::run::job::store::Job;
-use crate::run::line::name::Name;
 use wq_amqp::connector::Connector;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind};
+use wq_options::name::Name;
 use wq_queue::control::stream::pause_state;
 use wq_queue::queues::QueueName;
 

@@ -13,7 +13,6 @@ use crate::run::job::progress::made_files::MadeFiles;
 use crate::run::job::record::transition::{Outcome, Transition};
 use crate::run::job::record::{End, Kinship, Record};
 use crate::run::job::store::{Job, Lock};
-use crate::run::line::name::Name;
 use std::collections::{HashMap, HashSet};
 use wq_amqp::Connection;
 use wq_amqp::connector::Connector;
@@ -21,6 +20,7 @@ use wq_base::output::Report;
 use wq_base::{Fault, counted};
 use wq_ledger::matching::Digest;
 use wq_ledger::{Entry, Ledger};
+use wq_options::name::Name;
 use wq_slots::sink::Ending;
 
 /// The inputs that have succeeded in a job, and when their outputs were made, in milliseconds since 1970.

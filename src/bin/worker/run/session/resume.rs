@@ -16,15 +16,16 @@ use crate::run::job::record::word::display;
 use crate::run::job::store::{Job, Lock};
 use crate::run::job::{destination, power_cut};
 use crate::run::line::call::CallOptions;
-use crate::run::line::name::Name;
 use crate::run::line::request::RunRequest;
 use crate::run::line::work::Work;
 use crate::run::reporting::joblog;
-use work_queue::cli::{Common, GivenOption};
+use work_queue::cli::Common;
 use wq_admin::{self as admin, AdminAction, Selection};
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind, counted, interrupt_handle, working_directory};
 use wq_observer::observe::Leftovers;
+use wq_options::GivenOption;
+use wq_options::name::Name;
 use wq_queue::queues::QueueName;
 
 /// Continues the job that `request` selects. If `request` has a command, it replaces the job's command.

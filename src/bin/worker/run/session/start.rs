@@ -15,7 +15,6 @@ use crate::run::job::record::{Record, is_inside_task};
 use crate::run::job::store::lock::LineLock;
 use crate::run::job::store::{Job, Lock};
 use crate::run::line::dry_run::print_commands;
-use crate::run::line::name::Name;
 use crate::run::line::plan::Plan;
 use crate::run::line::request::RunRequest;
 use crate::run::reporting::joblog;
@@ -30,6 +29,7 @@ use wq_base::{ExitCode, Fault, Kind, concurrently, counted, now_ms, working_dire
 use wq_ledger::matching::Matcher;
 use wq_ledger::{Ledger, Order};
 use wq_observer::observe::Leftovers;
+use wq_options::name::Name;
 use wq_queue::queues::{Auxiliary, QueueName, inspect_briefly, lock};
 use wq_queue::task::new_batch;
 

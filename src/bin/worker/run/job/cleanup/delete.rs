@@ -6,7 +6,6 @@ use crate::run::job::lookup::{Reach, find_job};
 use crate::run::job::progress::other_workers::Others;
 use crate::run::job::record::transition::Transition;
 use crate::run::job::store::{Job, Lock};
-use crate::run::line::name::Name;
 use serde_json::json;
 use work_queue::cli::Common;
 use wq_admin::{self as admin, AdminAction, Consent};
@@ -15,6 +14,7 @@ use wq_base::output::progress::SendBar;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind, counted};
 use wq_observer::observe::Leftovers;
+use wq_options::name::Name;
 use wq_queue::queues::QueueName;
 
 /// Deletes `jobs`, which the caller has just shown to the user. If a job is in use, the other jobs are still deleted.

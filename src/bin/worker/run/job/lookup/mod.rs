@@ -8,12 +8,13 @@ use super::broker::store_of;
 use super::destination;
 use super::store::{Job, Store};
 use super::whole_line::whole_line;
-use crate::run::line::name::Name;
 use std::fs;
 use std::path::{Path, PathBuf};
-use work_queue::cli::{Common, GivenOption};
+use work_queue::cli::Common;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, private_broker, state_home, working_directory};
+use wq_options::GivenOption;
+use wq_options::name::Name;
 use wq_private_broker as private;
 use wq_queue::queues::QueueName;
 

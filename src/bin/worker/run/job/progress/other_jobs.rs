@@ -3,11 +3,11 @@
 use crate::run::job::lookup::all_jobs;
 use crate::run::job::record::Kinship;
 use crate::run::job::store::Job;
-use crate::run::line::name::Name;
 use wq_base::output::Report;
 use wq_base::{Fault, counted};
 use wq_ledger::merging::{Merger, Verdicts};
 use wq_ledger::{Entry, Ledger};
+use wq_options::name::Name;
 
 /// Works out which inputs count as done for `jobs[continued]`, given the outcomes of the other `jobs` with the same
 /// command line. `ledger` has the outcomes of `jobs[continued]`. `jobs` must be sorted latest first.

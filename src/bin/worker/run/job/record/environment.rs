@@ -1,14 +1,14 @@
 //! The variables and functions that a job's command takes from the environment. Their values are not recorded.
 
 use crate::run::line::command::functions_in;
-use crate::run::line::name::Name;
-use crate::run::line::scope::{Scope, within};
 use crate::run::line::work::Work;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
 use wq_base::{Fault, Kind};
 use wq_ledger::matching::digest_of;
+use wq_options::name::Name;
+use wq_options::scope::{Scope, within};
 use wq_queue::queues::QueueName;
 use wq_slots::exported_function;
 use wq_template::is_shell;

@@ -11,8 +11,6 @@ pub mod source;
 pub mod transition;
 pub mod word;
 
-use crate::run::line::name::{Name, is_internal};
-use crate::run::line::scope::{Scope, within};
 use crate::run::line::work::Work;
 use environment::Needs;
 use place::{Place, Relation};
@@ -23,6 +21,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use word::Word;
 use wq_base::now_ms;
+use wq_options::name::{Name, is_internal};
+use wq_options::scope::{Scope, within};
 use wq_queue::task::Batches;
 
 /// The record of a job. It is stored on disk, so later releases must still be able to read it. It holds no URL, no

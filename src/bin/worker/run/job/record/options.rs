@@ -4,8 +4,8 @@
 //! that gives it a value.
 
 use super::word::Word;
-use crate::run::line::name::{Name, is_one_of};
 use serde::{Deserialize as _, Deserializer, Serializer};
+use wq_options::name::{Name, is_one_of};
 
 /// The options that release 0.7.0 lacks. `--basefile` and `--transferfile` come only with `--transfer`.
 const NEWER: [Name; 3] = [Name::ExtraFiles, Name::Force, Name::Transfer];

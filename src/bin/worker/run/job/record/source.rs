@@ -1,16 +1,16 @@
 //! Where a job's list has come from, and how it was read. The inputs themselves are not recorded.
 
 use super::word::{Word, display};
-use crate::run::line::name::{Name, is_one_of};
 use crate::run::line::request::{RunRequest, is_separator};
-use crate::run::line::scope::{Scope, within};
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use work_queue::cli::GivenOption;
 use wq_base::quoted;
+use wq_options::GivenOption;
+use wq_options::name::{Name, is_one_of};
+use wq_options::scope::{Scope, within};
 
 /// The options whose value names a file from which inputs are read.
 const FILE_OPTIONS: [Name; 3] = [Name::File, Name::Csv, Name::ArgFile];

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
-use work_queue::cli::{GivenOption, without_password};
-use wq_base::quoted;
+use wq_base::{quoted, without_password};
+use wq_options::GivenOption;
 
 /// A word of a command line, which need not be UTF-8.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]

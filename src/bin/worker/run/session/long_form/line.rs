@@ -5,11 +5,11 @@ use crate::run::job::record::Record;
 use crate::run::job::record::source::Source;
 use crate::run::job::record::word::display;
 use crate::run::job::store::Job;
-use crate::run::line::name::{Name, is_among, is_internal, is_one_of};
 use crate::run::line::request::RunRequest;
 use work_queue::cli::Common;
 use wq_base::output::Report;
 use wq_base::{Fault, escape};
+use wq_options::name::{Name, is_among, is_internal, is_one_of};
 use wq_queue::queues::QueueName;
 
 /// Returns the job's name, if the request gives a name, and the options for reaching the broker. `--job` also selects

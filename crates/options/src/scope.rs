@@ -1,7 +1,7 @@
 //! The scope of each option of `worker run`. The scope decides whether a job records the option, whether workers get
 //! it, and whether it can change when the job is resumed.
 
-use work_queue::cli::GivenOption;
+use crate::GivenOption;
 
 /// The long names of all options of `worker run`, grouped by what they affect. An option's group decides whether it is
 /// stored in a job's record, so moving an option to another group can change what is written to disk.
@@ -70,6 +70,11 @@ impl Scope {
     /// The categories of options that cannot change when a job is resumed.
     pub const FIXED: [Self; 3] = [Self::List, Self::Creation, Self::Format];
 
+    /// Returns the long names of the options of all scopes.
+    pub fn all_names() -> impl Iterator<Item = &'static str> {
+        SCOPES.iter().flat_map(|(_, names)| names.split(' '))
+    }
+
     /// Whether the option with the long name `name` belongs to this category.
     pub fn has(self, name: &str) -> bool {
         let own = SCOPES.iter().filter(|(scope, _)| *scope == self);
@@ -84,23 +89,4 @@ pub fn within(options: &[GivenOption], scopes: &[Scope]) -> Vec<GivenOption> {
         .iter()
         .filter(|option| scopes.iter().any(|scope| scope.has(&option.name)));
     chosen.cloned().collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::run::RunArgs;
-    use clap::{Arg, Args as _, Command};
-
-    #[test]
-    fn each_option_has_one_declared_scope() {
-        let run = RunArgs::augment_args(Command::new("run"));
-        let options = run.get_arguments();
-        let mut accepted: Vec<_> = options.filter_map(Arg::get_long).collect();
-        let names = SCOPES.iter().flat_map(|(_, names)| names.split(' '));
-        let mut declared: Vec<_> = names.collect();
-        accepted.sort_unstable();
-        declared.sort_unstable();
-        assert_eq!(accepted, declared);
-    }
 }

@@ -1,7 +1,7 @@
 //! The names of the options that `worker run` looks up or rewrites, on its command line or in a job's record.
 
+use crate::GivenOption;
 use std::ffi::OsStr;
-use work_queue::cli::GivenOption;
 
 /// The long name of an option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter, strum::IntoStaticStr)]
@@ -100,22 +100,4 @@ pub fn is_internal(option: &GivenOption) -> bool {
 /// Whether any of the `options` has the same name as `option`.
 pub fn is_among(option: &GivenOption, options: &[GivenOption]) -> bool {
     options.iter().any(|other| other.name == option.name)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::run::RunArgs;
-    use clap::{Args as _, Command};
-    use strum::IntoEnumIterator as _;
-
-    #[test]
-    fn each_name_is_an_option_of_a_run() {
-        let run = RunArgs::augment_args(Command::new("run"));
-        for name in Name::iter() {
-            let mut options = run.get_arguments();
-            let exists = options.any(|option| option.get_long() == Some(name.as_str()));
-            assert!(exists, "{name:?}");
-        }
-    }
 }
