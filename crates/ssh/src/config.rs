@@ -38,3 +38,15 @@ pub struct BrokerAccess<'a> {
     pub heartbeat: Duration,
     pub make_connector: MakeConnector<'a>,
 }
+
+/// Parses the value of `--workdir`. A path below `~` becomes relative, since a host starts in its home directory.
+pub fn parse_workdir(text: &str) -> Result<OsString, &'static str> {
+    match text {
+        "" => Err("it must name a directory"),
+        "..." => Err("temporary directories are not supported; call mktemp in the command"),
+        "~" => Ok("./".into()),
+        _ => Ok(text
+            .strip_prefix("~/")
+            .map_or_else(|| text.into(), |rest| format!("./{rest}").into())),
+    }
+}

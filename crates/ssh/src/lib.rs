@@ -49,7 +49,7 @@ mod uplink;
 mod worker_requests;
 
 pub use agent::serve_launcher;
-pub use config::{BrokerAccess, LaunchConfig};
+pub use config::{BrokerAccess, LaunchConfig, parse_workdir};
 pub use host::{Host, HostList, merged};
 pub use keeper::keep_connections;
 pub use launcher::run;

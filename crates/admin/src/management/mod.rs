@@ -68,7 +68,7 @@ impl Management {
     ///
     /// # Errors
     /// [`Kind::Interrupted`] on cancellation; otherwise the reason why a request failed.
-    pub fn queue_stats(&self, queue: &QueueName) -> Result<QueueStats, Fault> {
+    pub(crate) fn queue_stats(&self, queue: &QueueName) -> Result<QueueStats, Fault> {
         let api = self.clone();
         let queue = queue.clone();
         let stats = run_with_timeout(TIMEOUT, &self.when_interrupted, move || {

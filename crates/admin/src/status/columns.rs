@@ -9,7 +9,7 @@ use wq_base::output::{without_end, without_middle};
 const GAP: &str = "  ";
 
 /// The number of lines above a table's rows: a blank line and the heading.
-pub const TABLE_OVERHEAD: usize = 2;
+pub(crate) const TABLE_OVERHEAD: usize = 2;
 
 /// How a column is aligned, and how it shrinks in a narrow terminal.
 #[derive(Clone, Copy)]
@@ -76,7 +76,7 @@ fn fit(cell: &str, column: Column, width: usize) -> Option<String> {
 }
 
 /// Breaks `text` into lines of at most `width` columns.
-pub fn wrap(text: &str, width: usize) -> Vec<String> {
+pub(crate) fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = String::new();
     let mut used = 0;

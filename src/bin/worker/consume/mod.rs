@@ -2,7 +2,7 @@
 //!
 //! `args` declares the options, and converts them to the configurations of those two parts.
 
-pub use args::{CommandArgs, HOST_LIST_TIP, RemoteArgs, WorkerArgs, workdir};
+pub use args::{CommandArgs, HOST_LIST_TIP, WorkerArgs};
 
 mod args;
 

@@ -2,7 +2,7 @@
 
 use super::args::EntryArgs;
 use super::likely_job::{self, Guess, Presence};
-use crate::run::{self, AddedWorkers, Advice, Job};
+use crate::run::{self, given_url};
 use serde_json::json;
 use work_queue::cli::Common;
 use wq_admin::management::Address;
@@ -10,6 +10,12 @@ use wq_admin::{self as admin, AdminAction, Config, Refresh, Steering};
 use wq_amqp::connector::RetryFor;
 use wq_base::output::Report;
 use wq_base::{ExitCode, Fault, Kind, SignalEscalation, on_signal, terms};
+use wq_job::cleanup::delete::{delete_if_elsewhere, delete_queue};
+use wq_job::list::note_next_step;
+use wq_job::lookup::has_jobs;
+use wq_job::next_step::{Advice, add_job_details, note_if_done};
+use wq_job::progress::added_workers::AddedWorkers;
+use wq_job::store::Job;
 
 const JOBS_NOTE: &str =
     "for a job of `worker run`, add `--job last` or `--job NAME`; `worker jobs` lists them";
@@ -27,7 +33,7 @@ pub(super) fn administer(
     };
 
     if let AdminAction::Delete(consent) = action {
-        if run::delete_if_elsewhere(&name, consent, common, report)? {
+        if delete_if_elsewhere(&name, consent, given_url(common).as_deref(), report)? {
             return Ok(ExitCode::DONE);
         }
     }
@@ -48,7 +54,7 @@ fn on_queue(
 ) -> Result<ExitCode, Fault> {
     let common = &args.worker.common;
     let config = prepare_config(args, common, &action, report)?;
-    let should_suggest_job = || !has_hint && run::has_jobs();
+    let should_suggest_job = || !has_hint && has_jobs();
 
     // The note that suggests `--job` normally follows a connection error. A subcommand that retries for ever never
     // returns that error, so print the note in advance if the default broker is unreachable.
@@ -84,17 +90,18 @@ fn on_job(
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {
     let mut config = prepare_config(args, common, &action, report)?;
-    run::add_job_details(&mut config, job);
+    add_job_details(&mut config, job);
 
     // Errors are ignored, because advice must not change the exit code.
     let print_next_step = |advice, report: &Report| {
         let connector = config.connector.without_retries();
-        let _ = run::note_next_step(job, advice, common, &args.given, &connector, report);
+        let url = given_url(common);
+        let _ = note_next_step(job, advice, url.as_deref(), &args.given, &connector, report);
     };
 
     // A job that is done may still have tasks of a replaced list, which never run. Do not wait for them.
     if matches!(action, AdminAction::Wait(_)) {
-        let is_done = run::note_if_done(job, &config.connector, report);
+        let is_done = note_if_done(job, &config.connector, report);
         if is_done {
             return report_idle(job, report);
         }
@@ -110,7 +117,7 @@ fn on_job(
     match carry_out(action, &config, common, report) {
         Ok(code) => {
             if let Some(advice) = advice {
-                run::note_if_done(job, &config.connector, report);
+                note_if_done(job, &config.connector, report);
                 print_next_step(advice, report);
             }
             Ok(code)
@@ -172,7 +179,7 @@ fn carry_out(
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {
     match action {
-        AdminAction::Delete(consent) => run::delete_queue(config, consent, common, report),
+        AdminAction::Delete(consent) => delete_queue(config, consent, &common.url(), report),
         action => admin::run(action, config, report),
     }
 }

@@ -10,6 +10,7 @@ use clap::{Command, Parser, Subcommand};
 use std::ffi::OsString;
 use work_queue::cli::{CommandLine, Common};
 use wq_admin::AdminAction;
+use wq_job::lookup::is_job;
 use wq_options::GivenOption;
 use wq_queue::queues::QueueName;
 
@@ -135,7 +136,7 @@ impl CommandLine for EntryArgs {
         arguments: &[OsString],
         mut parse: impl FnMut(&[OsString]) -> Result<Self, clap::Error>,
     ) -> Result<Vec<OsString>, String> {
-        run::disambiguate(arguments, run::is_job, |words| {
+        run::disambiguate(arguments, is_job, |words| {
             match parse(words).map(|args| args.subcommand) {
                 Ok(Some(WorkerCommand::Run(args))) => Ok(args),
                 other => Err(other.is_err_and(|error| error.use_stderr())),
@@ -155,7 +156,7 @@ impl CommandLine for EntryArgs {
 
     /// Returns advice on what to write instead of `word`, which clap did not expect among `arguments`.
     fn tip(word: &str, subcommand: Option<&str>, arguments: &[OsString]) -> Option<String> {
-        let names_job = || word == "last" || word.parse().is_ok_and(|name| run::is_job(&name));
+        let names_job = || word == "last" || word.parse().is_ok_and(|name| is_job(&name));
 
         match subcommand {
             Some("run") => run::tip(word, arguments).map(str::to_owned),

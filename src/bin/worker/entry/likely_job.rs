@@ -1,13 +1,13 @@
 //! Guesses which job a user means when a subcommand is given without `--job`.
 
 use super::args::EntryArgs;
-use crate::run;
 use std::env;
 use std::io::{self, IsTerminal as _};
 use wq_admin::AdminAction;
 use wq_amqp::connector::{Connector, RetryFor};
 use wq_base::output::{Report, is_stdout_piped};
 use wq_base::{Kind, interrupt_handle, quoted};
+use wq_job::lookup::latest_here;
 use wq_queue::queues::{QueueName, inspect_briefly};
 
 /// The options that show that the user means a plain queue, and not a job of `worker run`.
@@ -104,7 +104,7 @@ fn likely_job(args: &EntryArgs, report: &Report) -> Option<(QueueName, bool)> {
         return None;
     }
 
-    let job = run::latest_here(common, report)?;
+    let job = latest_here(None, report)?;
 
     let (_handle, never) = interrupt_handle();
     let connection_name = format!("worker {}", report.worker_id());

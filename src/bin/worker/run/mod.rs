@@ -2,31 +2,31 @@
 //!
 //! This module does what a careful script would: choose a broker and a new queue, send the list, work
 //! until the job is done, report, and clean up. The sender and the worker run in this process, from
-//! command lines that `line::plan` writes for them.
+//! command lines that `line::plan` writes for them. [`wq_job`] has what a job stores.
 //!
 //! - [`mod@line`]: what the user typed, and the plan that follows from it.
-//! - [`job`]: what is stored, and how jobs are found, listed and deleted.
+//! - [`selection`] and [`client`]: the options that lead to a job, and the way to its broker.
 //! - [`session`]: one start or continuation of a job.
 //! - [`mod@join`]: `worker --job`, a further worker for a running job.
+//! - [`jobs`]: `worker jobs`.
 //! - [`reporting`]: stdout, the job log and the summary.
 
-pub mod job;
+mod client;
+mod jobs;
 mod join;
 mod line;
 mod reporting;
+mod selection;
 mod session;
 
-pub use job::cleanup::delete::{delete_if_elsewhere, delete_queue};
-pub use job::list::{list_jobs, note_next_step};
-pub use job::lookup::{has_jobs, is_job, latest_here, locate_job, select_job};
-pub use job::next_step::{Advice, add_job_details, note_if_done};
-pub use job::progress::added_workers::AddedWorkers;
-pub use job::store::Job;
+pub use client::given_url;
+pub use jobs::list_jobs;
 pub use join::{join, join_mistake};
 pub use line::args::{JobsArgs, RunArgs};
 pub use line::form::disambiguate;
 pub use line::help::describe;
 pub use line::spellings::tip;
+pub use selection::{locate_job, select_job};
 
 use line::request::{Form, RunRequest};
 use line::spellings;
@@ -43,7 +43,7 @@ pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Resu
     // Until a job has been created or opened, SIGINT and SIGTERM need no handler and simply terminate this process.
     keep_hangup_ignored();
     terms::use_for_job(report);
-    job::destination::note_size();
+    wq_job::destination::note_size();
 
     if spellings::lacks_url(&args.given) {
         return Err(Fault::new(Kind::Config, spellings::UNGROUP_TIP).into());

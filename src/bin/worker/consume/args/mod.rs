@@ -9,7 +9,8 @@ mod work;
 
 use clap::Args;
 pub use command::CommandArgs;
-pub use remote::{HOST_LIST_TIP, RemoteArgs, workdir};
+pub use remote::HOST_LIST_TIP;
+use remote::RemoteArgs;
 pub use work::WorkArgs;
 use work_queue::cli::Common;
 use wq_amqp::connector::RetryFor;

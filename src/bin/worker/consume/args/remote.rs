@@ -4,7 +4,7 @@ use clap::{ArgGroup, Args, ValueHint};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use wq_base::{Fault, Kind, read_bounded, strip_bom};
-use wq_ssh::{Host, HostList, merged};
+use wq_ssh::{Host, HostList, merged, parse_workdir};
 
 /// The advice that is shown if the hosts after `-S` were given as several words instead of one.
 pub const HOST_LIST_TIP: &str = "-S takes one word; write -S node1,node2 or -S 'node[1-3]'";
@@ -33,7 +33,7 @@ pub struct RemoteArgs {
     ///
     /// A relative DIR starts at each host's home directory. `.` stands for the current directory's path relative to
     /// your home: if you are in `~/a/b`, each host works in its own `~/a/b`.
-    #[arg(long, alias = "wd", value_name = "DIR", requires = "hosts", value_parser = workdir, value_hint = ValueHint::DirPath)]
+    #[arg(long, alias = "wd", value_name = "DIR", requires = "hosts", value_parser = parse_workdir, value_hint = ValueHint::DirPath)]
     pub(super) workdir: Option<OsString>,
 
     /// With -S: give the hosts this machine's value of the variable NAME; may be repeated
@@ -55,19 +55,6 @@ impl RemoteArgs {
     /// Adds the variable `name` to those of `--env`.
     pub fn add_variable(&mut self, name: &str) {
         self.env.push(name.to_owned());
-    }
-
-    /// Returns the directory that `--workdir` means on this machine. Over ssh, a relative name starts at the home
-    /// directory.
-    pub fn local_workdir(&self) -> Option<PathBuf> {
-        let workdir = Path::new(self.workdir.as_ref()?);
-        let mut hosts = self.sshlogin.iter().flat_map(|list| &list.0);
-        if workdir == Path::new(".") || hosts.any(Host::is_local) {
-            return Some(workdir.to_owned());
-        }
-
-        let home = std::env::var_os("HOME").unwrap_or_default();
-        Some(Path::new(&home).join(workdir))
     }
 
     /// Whether the argument `word` looks like a further host for `-S`, because it differs from the last host of `-S`
@@ -116,17 +103,6 @@ fn read_hosts(path: &Path) -> Result<Vec<Host>, String> {
         return Err("it names no host".to_owned());
     }
     Ok(hosts)
-}
-
-pub fn workdir(text: &str) -> Result<OsString, &'static str> {
-    match text {
-        "" => Err("it must name a directory"),
-        "..." => Err("temporary directories are not supported; call mktemp in the command"),
-        "~" => Ok("./".into()),
-        _ => Ok(text
-            .strip_prefix("~/")
-            .map_or_else(|| text.into(), |rest| format!("./{rest}").into())),
-    }
 }
 
 fn variable_name(name: &str) -> Result<String, &'static str> {

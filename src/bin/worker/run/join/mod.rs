@@ -9,15 +9,17 @@ mod watch;
 
 pub(super) use watch::{DEPARTURE_TIME, is_same_work};
 
-use super::job::broker::{Broker, admin_config};
-use super::job::directory::exec_in_directory;
-use super::job::lookup::{announce, find_job, no_job, options_to_reach};
-use super::job::progress::added_workers::AddedWorkers;
-use super::job::record::word::display;
-use super::job::store::Job;
+use super::client::{BrokerClient, given_url};
 use super::line::call::CallOptions;
-use super::line::work::Work;
+use super::selection::options_to_reach;
 use crate::consume;
+use wq_job::broker::{Broker, admin_config};
+use wq_job::directory::exec_in_directory;
+use wq_job::lookup::{announce, find_job, no_job};
+use wq_job::progress::added_workers::AddedWorkers;
+use wq_job::record::word::display;
+use wq_job::record::work::Work;
+use wq_job::store::Job;
 use wq_options::name::{Name, is_one_of};
 use wq_options::scope::{Scope, within};
 
@@ -67,7 +69,8 @@ pub fn join(
     keep_hangup_ignored();
     terms::use_for_job(report);
 
-    let (job, reach) = find_job(name, common, report)?.ok_or_else(|| no_job(name))?;
+    let found = find_job(name, given_url(common).as_deref(), report)?;
+    let (job, reach) = found.ok_or_else(|| no_job(name))?;
     // `name` may be `last`. If so, print which job that is, and use the job's own name below.
     announce(name, &job, report);
     let common = &options_to_reach(&job, reach, common, given, report)?;
@@ -78,8 +81,8 @@ pub fn join(
         return Ok(ExitCode::DONE);
     }
     if !job.is_running() {
-        let broker = Broker::offline(common, given, report)?;
-        return Err(not_running_fault(&job, &broker).into());
+        let client = BrokerClient::offline(common, given, report)?;
+        return Err(not_running_fault(&job, &client.broker).into());
     }
 
     // The commands must run in the job's directory. From elsewhere, this process replaces itself with
@@ -88,15 +91,16 @@ pub fn join(
         working_directory().is_ok_and(|directory| job.record.continues_in(&directory));
     if !is_in_directory {
         let arguments = [GivenOption::with_value("job", name.as_str()).word];
-        let exec_failure = exec_in_directory(&job, &arguments, given, &[], common);
+        let url = given_url(common);
+        let exec_failure = exec_in_directory(&job, &arguments, given, &[], url.as_deref());
         return Err(exec_failure.into());
     }
 
     // Fail if this shell lacks a variable or an exported function that the job's command uses.
     job.record.needs.require_in_environment(name)?;
 
-    let broker = Broker::open(common, given, report)?;
-    work_on(&job, &broker, given, report)
+    let client = BrokerClient::open(common, given, report)?;
+    work_on(&job, &client, given, report)
 }
 
 fn not_running_fault(job: &Job, broker: &Broker) -> Fault {
@@ -109,21 +113,28 @@ fn not_running_fault(job: &Job, broker: &Broker) -> Fault {
 /// totals, and returns its exit code.
 fn work_on(
     job: &Job,
-    broker: &Broker,
+    client: &BrokerClient,
     given: &[GivenOption],
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
-    let options = own_options(job, broker, given)?;
+    let options = own_options(job, client, given)?;
     options.worker.check_program()?;
     let results = RefCell::new(Results::new(job)?);
     announce_arrival(job, report);
 
     let interrupt = on_signal(SignalEscalation::BESIDE_WORKER, || {})?;
-    let connector = broker.connector(admin::RETRY_FOR, &interrupt, None)?;
+    let connector = client.connector(admin::RETRY_FOR, &interrupt, None)?;
     let config = admin_config(&connector, &job.name)?;
     let progress = ProgressDisplay::start(config, options.worker.has_hosts(), report);
 
-    let end = work_in_rounds(job.clone(), &options, broker, &results, &interrupt, report);
+    let end = work_in_rounds(
+        job.clone(),
+        &options,
+        &client.broker,
+        &results,
+        &interrupt,
+        report,
+    );
     drop(progress);
 
     let has_failures = results.into_inner().finish(job, report)?;
@@ -172,7 +183,11 @@ fn work_in_rounds(
 
 /// Returns the options of a worker that joins `job`: those `given`, and those of the job unless they suit only the
 /// workers that `worker run` starts itself.
-fn own_options(job: &Job, broker: &Broker, given: &[GivenOption]) -> Result<CallOptions, Fault> {
+fn own_options(
+    job: &Job,
+    client: &BrokerClient,
+    given: &[GivenOption],
+) -> Result<CallOptions, Fault> {
     let mut work = inherited_work(job);
     if Name::Transfer.is_in(given) && !work.transfers() {
         let text = "--transfer cannot be added with --job, because an added worker must run inputs in the same way as \
@@ -185,9 +200,9 @@ fn own_options(job: &Job, broker: &Broker, given: &[GivenOption]) -> Result<Call
     let has_remote_hosts = given_hosts.iter().any(|host| host.value() != ":");
     if has_remote_hosts {
         work.override_with(given);
-        CallOptions::new(&work, &broker.options, &job.name)
+        CallOptions::new(&work, &client.options, &job.name)
     } else {
-        local_options(work, given, broker, &job.name)
+        local_options(work, given, client, &job.name)
     }
 }
 
@@ -210,12 +225,10 @@ fn inherited_work(job: &Job) -> Work {
 fn local_options(
     mut work: Work,
     given: &[GivenOption],
-    broker: &Broker,
+    client: &BrokerClient,
     name: &QueueName,
 ) -> Result<CallOptions, Fault> {
-    let job_workdir = work
-        .local_workdir()
-        .map_err(|text| Fault::new(Kind::Config, text))?;
+    let job_workdir = work.local_workdir();
 
     // Drop the job's hosts, and the options that are meant for those hosts.
     work.options
@@ -230,11 +243,11 @@ fn local_options(
     // is only a place for scratch directories on the job's hosts.
     let ignores_job_workdir = work.has(Name::Workdir) || work.transfers();
     if ignores_job_workdir {
-        return CallOptions::new(&work, &broker.options, name);
+        return CallOptions::new(&work, &client.options, name);
     }
 
     match job_workdir {
-        Some(directory) => CallOptions::in_directory(&work, &broker.options, name, directory),
-        None => CallOptions::new(&work, &broker.options, name),
+        Some(directory) => CallOptions::in_directory(&work, &client.options, name, directory),
+        None => CallOptions::new(&work, &client.options, name),
     }
 }

@@ -2,10 +2,6 @@
 //! each success for the job's run.
 
 use super::watch;
-use crate::run::job::listing;
-use crate::run::job::progress::added_workers::{AddedWorkers, Membership, Success};
-use crate::run::job::progress::arrivals::{Arrival, Arrivals};
-use crate::run::job::store::Job;
 use crate::run::line::options::RunOptions;
 use crate::run::reporting::stdout;
 use crate::run::reporting::tally::Tally;
@@ -15,6 +11,10 @@ use std::ops::Range;
 use wq_base::output::{Report, Verbosity, stdout_fault};
 use wq_base::{Fault, InterruptHandle, Kind, WhenInterrupted, interrupt_handle};
 use wq_files::transfer::InputCheck;
+use wq_job::listing;
+use wq_job::progress::added_workers::{AddedWorkers, Membership, Success};
+use wq_job::progress::arrivals::{Arrival, Arrivals};
+use wq_job::store::Job;
 use wq_slots::sink::{
     HaltAction, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
     WantedFiles,

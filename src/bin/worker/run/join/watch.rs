@@ -2,13 +2,13 @@
 //! resumed meanwhile.
 
 use crate::consume::JobEnd;
-use crate::run::job::progress::added_workers::AddedWorkers;
-use crate::run::job::record::Record;
-use crate::run::job::store::Job;
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 use wq_base::output::{Report, Verbosity};
 use wq_base::{Fault, WhenInterrupted, sleep_until, spawn};
+use wq_job::progress::added_workers::AddedWorkers;
+use wq_job::record::Record;
+use wq_job::store::Job;
 use wq_ledger::DigestFile;
 use wq_slots::sink::{HaltAction, Notice};
 

@@ -1,13 +1,13 @@
 //! The typed options with which a call works on a job.
 
 use super::options::RunOptions;
-use super::work::Work;
 use crate::consume::WorkerArgs;
 use clap::Args;
 use std::path::PathBuf;
 use work_queue::cli::{Common, parse_options};
 use wq_amqp::connector::RetryFor;
 use wq_base::{Fault, Kind};
+use wq_job::record::work::Work;
 use wq_options::GivenOption;
 use wq_options::name::Name;
 use wq_options::scope::{Scope, within};

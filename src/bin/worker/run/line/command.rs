@@ -4,12 +4,11 @@
 //! stays plain text. Users' scripts rely on both rules.
 
 use super::advice::PERL_TIP;
-use super::work::Work;
 use crate::consume::CommandArgs;
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 use work_queue::cli::parse_options;
+use wq_job::record::work::Work;
 use wq_options::name::{Name, is_one_of};
 use wq_options::scope::{Scope, within};
 use wq_slots::{exported_function, find_program};
@@ -21,113 +20,96 @@ const BUILTINS: &str = ". [[ ! case cd command declare eval exec exit export for
 const NO_PLACE: &str = "COMMAND has no placeholder, and the input cannot be appended to its end; write {} where the \
     input belongs";
 
-impl Work {
-    /// Completes the command that the user typed: decides whether it needs a shell, and appends a placeholder if it has
-    /// none. `lists` is the number of input lists, such as two in `::: a b ::: 1 2`. Fails with a usage error.
-    pub fn interpret(&mut self, lists: usize) -> Result<(), String> {
-        let mut command = self.command_args()?;
-        if self.wants_numbered_values(&command, lists) {
-            command.number_values(lists);
-        }
-
-        let uses_shell = self.command.is_empty() || needs_shell(&command, self.has_hosts());
-        if uses_shell {
-            // A shell command line gets `{1}`, `{2}` and `{%}` in any case.
-            command.number_values(lists);
-            command.use_shell();
-        }
-
-        refuse_literal_placeholders(&command)?;
-        self.append_placeholder(&mut command)?;
-
-        self.record_placeholders(&command);
-        if uses_shell {
-            self.options.push(Name::InternalShell.flag());
-        }
-        Ok(())
+/// Completes the command that the user typed: decides whether it needs a shell, and appends a placeholder if it has
+/// none. `lists` is the number of input lists, such as two in `::: a b ::: 1 2`. Fails with a usage error.
+pub fn interpret(work: &mut Work, lists: usize) -> Result<(), String> {
+    let mut command = command_args(work)?;
+    if wants_numbered_values(work, &command, lists) {
+        command.number_values(lists);
     }
 
-    /// Whether `command` needs the placeholders `{1}`, `{2}` and `{%}`, because an input has several values or the
-    /// command seems to use them.
-    fn wants_numbered_values(&self, command: &CommandArgs, lists: usize) -> bool {
-        let appends_columns = self.has(Name::Colsep) && command.missing_placeholder().is_some();
-        lists > 1 || appends_columns || unfilled_placeholder(command).is_some()
+    let uses_shell = work.command.is_empty() || needs_shell(&command, work.has_hosts());
+    if uses_shell {
+        // A shell command line gets `{1}`, `{2}` and `{%}` in any case.
+        command.number_values(lists);
+        command.use_shell();
     }
 
-    /// Appends the placeholder that `command` lacks, if any. Fails if a shell would not take it as an argument.
-    fn append_placeholder(&mut self, command: &mut CommandArgs) -> Result<(), String> {
-        let Some(placeholder) = command.missing_placeholder() else {
-            return Ok(());
-        };
-        self.command.push(placeholder.into());
-        command.set_words(self.command.clone());
+    refuse_literal_placeholders(&command)?;
+    append_placeholder(work, &mut command)?;
 
-        let line = command.line().unwrap_or_default();
-        if line.is_some_and(|line| !line.is_input() && !line.ends_with_argument()) {
-            return Err(NO_PLACE.to_owned());
-        }
-        Ok(())
+    record_placeholders(work, &command);
+    if uses_shell {
+        work.options.push(Name::InternalShell.flag());
+    }
+    Ok(())
+}
+
+/// Whether `command` needs the placeholders `{1}`, `{2}` and `{%}`, because an input has several values or the
+/// command seems to use them.
+fn wants_numbered_values(work: &Work, command: &CommandArgs, lists: usize) -> bool {
+    let appends_columns = work.has(Name::Colsep) && command.missing_placeholder().is_some();
+    lists > 1 || appends_columns || unfilled_placeholder(command).is_some()
+}
+
+/// Appends the placeholder that `command` lacks, if any. Fails if a shell would not take it as an argument.
+fn append_placeholder(work: &mut Work, command: &mut CommandArgs) -> Result<(), String> {
+    let Some(placeholder) = command.missing_placeholder() else {
+        return Ok(());
+    };
+    work.command.push(placeholder.into());
+    command.set_words(work.command.clone());
+
+    let line = command.line().unwrap_or_default();
+    if line.is_some_and(|line| !line.is_input() && !line.ends_with_argument()) {
+        return Err(NO_PLACE.to_owned());
+    }
+    Ok(())
+}
+
+/// Writes the options for the job's record that say which placeholders `command` has.
+fn record_placeholders(work: &mut Work, command: &CommandArgs) {
+    if command.custom_placeholder().is_none() {
+        Name::Replace.remove_from(&mut work.options);
     }
 
-    /// Writes the options for the job's record that say which placeholders `command` has.
-    fn record_placeholders(&mut self, command: &CommandArgs) {
-        if command.custom_placeholder().is_none() {
-            Name::Replace.remove_from(&mut self.options);
-        }
+    if let (Some(lists), false) = (command.lists(), work.has(Name::InternalLists)) {
+        work.options
+            .push(Name::InternalLists.with_value(lists.to_string()));
+    }
+}
 
-        if let (Some(lists), false) = (command.lists(), self.has(Name::InternalLists)) {
-            self.options
-                .push(Name::InternalLists.with_value(lists.to_string()));
-        }
+/// Replaces the job's command with `words`, and interprets them for the job's existing inputs. Fails with a usage
+/// error.
+pub fn replace_command(work: &mut Work, words: &[OsString]) -> Result<(), String> {
+    let lists = Name::InternalLists.value(&work.options);
+    let lists = lists.and_then(|count| count.to_str()?.parse().ok());
+
+    work.options
+        .retain(|option| !is_one_of(option, &[Name::InternalShell, Name::InternalLists]));
+    work.command = words.to_vec();
+    interpret(work, lists.unwrap_or(1))
+}
+
+pub fn command_args(work: &Work) -> Result<CommandArgs, String> {
+    let mut options = within(&work.options, &[Scope::Format]);
+    if work.has(Name::BodyAsCode) {
+        options.push(Name::BodyAsCode.flag());
     }
 
-    /// Replaces the job's command with `words`, and interprets them for the job's existing inputs. Fails with a usage
-    /// error.
-    pub fn replace_command(&mut self, words: &[OsString]) -> Result<(), String> {
-        let lists = Name::InternalLists.value(&self.options);
-        let lists = lists.and_then(|count| count.to_str()?.parse().ok());
-
-        self.options
-            .retain(|option| !is_one_of(option, &[Name::InternalShell, Name::InternalLists]));
-        self.command = words.to_vec();
-        self.interpret(lists.unwrap_or(1))
+    // If no command was given, parse one empty word in its place. The placeholder for the input is appended later.
+    if work.command.is_empty() {
+        return parse_options(&options, &[OsString::new()]);
     }
+    parse_options(&options, &work.command)
+}
 
-    pub fn runs_in_shell(&self) -> bool {
-        self.has(Name::InternalShell)
-    }
-
-    pub fn first_word(&self) -> OsString {
-        let first = self.command.first().cloned().unwrap_or_default();
-        match first.to_string_lossy().split_whitespace().next() {
-            Some(word) if self.runs_in_shell() => word.into(),
-            _ => first.clone(),
-        }
-    }
-
-    /// Returns the variables that the hosts need for those functions of this call's environment that a shell command
-    /// names.
-    pub fn function_variables(&self) -> Vec<String> {
-        if !self.runs_in_shell() || !self.has_hosts() {
-            return Vec::new();
-        }
-
-        let functions = functions_in(self.command.join(" ".as_ref())).into_values();
-        functions.map(|(variable, _)| variable).collect()
-    }
-
-    pub fn command_args(&self) -> Result<CommandArgs, String> {
-        let mut options = within(&self.options, &[Scope::Format]);
-        if self.has(Name::BodyAsCode) {
-            options.push(Name::BodyAsCode.flag());
-        }
-
-        // If no command was given, parse one empty word in its place. The placeholder for the input is appended later.
-        if self.command.is_empty() {
-            return parse_options(&options, &[OsString::new()]);
-        }
-        parse_options(&options, &self.command)
-    }
+/// Whether the command of `work` gets its input in an argument.
+pub fn takes_input_as_argument(work: &Work) -> bool {
+    let Ok(command) = command_args(work) else {
+        return false;
+    };
+    command.display().is_ok_and(|line| line.contains_body())
 }
 
 /// Whether the command has one of GNU parallel's Perl expressions: `{= … =}`, or `{1= … =}` for one of several lists.
@@ -206,28 +188,6 @@ fn has_operator(command: &CommandArgs) -> bool {
             .any(|operator| word == *operator)
     };
     candidates.any(|pair| is_operator(&pair[1]))
-}
-
-/// Returns the exported functions that `line` names, directly or through other functions. Each name maps to the
-/// function's environment variable and its body.
-pub fn functions_in(line: OsString) -> BTreeMap<String, (String, OsString)> {
-    let mut functions = BTreeMap::new();
-    let mut texts = vec![line];
-
-    while let Some(text) = texts.pop() {
-        let text = text.to_string_lossy();
-        for name in text.split(|c: char| !c.is_alphanumeric() && !"_-.:".contains(c)) {
-            if functions.contains_key(name) {
-                continue;
-            }
-            if let Some((variable, body)) = exported_function(name) {
-                texts.push(body.clone());
-                functions.insert(name.to_owned(), (variable, body));
-            }
-        }
-    }
-
-    functions
 }
 
 /// Fails if `command` has text that looks like a placeholder, but would be passed literally.

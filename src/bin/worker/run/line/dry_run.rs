@@ -1,7 +1,6 @@
 //! `--dry-run`: prints the commands of a job, without a broker.
 
 use super::plan::Plan;
-use crate::run::job::outputs::Owners;
 use std::collections::VecDeque;
 use std::env;
 use std::io::{self, IsTerminal as _, Write as _};
@@ -9,6 +8,7 @@ use std::path::Path;
 use wq_base::output::stdout_fault;
 use wq_base::{ExitCode, Fault, Kind, escape, stdio};
 use wq_files::output_file::{OutputSettings, Target};
+use wq_job::outputs::Owners;
 use wq_sender::ListRecord;
 use wq_template::{CommandDisplay, Input};
 

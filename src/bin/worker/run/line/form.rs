@@ -1,10 +1,12 @@
 //! Finds where the command begins after `--resume`.
 
 use super::args::RunArgs;
-use super::request::{Form, RunRequest, is_separator};
+use super::request::{Form, RunRequest};
 use super::spellings::is_program;
 use std::ffi::{OsStr, OsString};
 use wq_base::{escape, quoted};
+use wq_job::lookup::choice::as_command;
+use wq_job::record::source::is_separator;
 use wq_queue::queues::QueueName;
 
 /// The result of parsing a command line as `worker run`. The error is `true` for a usage error, and `false` if the line
@@ -96,10 +98,4 @@ fn looks_like_command(first: &str, words: &[OsString]) -> bool {
             .is_some_and(|(_, rest)| rest.contains('}'))
     };
     first.contains([' ', '/']) || words.iter().any(has_placeholder)
-}
-
-/// Returns the advice for a `word` after `--resume` that is no job's name.
-pub fn as_command(word: &str) -> String {
-    let word = quoted(word.as_bytes());
-    format!("if that word is the command to run, write: worker run --resume -- {word}")
 }

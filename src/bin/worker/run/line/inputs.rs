@@ -1,9 +1,10 @@
 //! Separates the command from its input lists, and builds the `new_task` arguments that send the inputs.
 
-use super::request::{RunRequest, is_separator};
+use super::request::RunRequest;
 use std::ffi::OsString;
 use work_queue::cli::parse_options;
 use work_queue::new_task::NewTaskArgs;
+use wq_job::record::source::is_separator;
 use wq_options::GivenOption;
 use wq_options::name::Name;
 use wq_options::scope::{Scope, within};

@@ -4,8 +4,8 @@
 //!   `help`.
 //! - The `request` is what a line asks for. `form` tells the name of a job from the start of a command.
 //! - `options` has what only a run offers: halting, tags and live output.
-//! - The `plan` follows from the `inputs` and the `command`, and a `dry_run` prints it. `work` is the command with the
-//!   options that a job records, and `call` parses them for the workers of this call.
+//! - The `plan` follows from the `inputs` and the `command`, and a `dry_run` prints it. `call` parses the
+//!   options that a job records, for the workers of this call.
 //! - `advice` suggests alternatives to refused options, and `warnings` points out behaviour that may surprise.
 
 pub(super) mod advice;
@@ -21,4 +21,3 @@ pub(super) mod plan;
 pub(super) mod request;
 pub(super) mod spellings;
 mod warnings;
-pub(super) mod work;

@@ -2,13 +2,14 @@
 
 use super::args::RunArgs;
 use super::call::CallOptions;
+use super::command::interpret;
 use super::request::{Form, RunRequest};
-use super::work::Work;
 use super::{advice, inputs, spellings, warnings};
 use crate::consume::{HOST_LIST_TIP, WorkerArgs};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use work_queue::new_task::NewTaskArgs;
+use wq_job::record::work::Work;
 use wq_options::name::{Name, is_one_of};
 use wq_options::scope::{Scope, within};
 
@@ -157,7 +158,7 @@ fn work_of(request: &RunRequest, command: &[OsString], lists: usize) -> Result<W
         work.normalize_local_workdir()?;
     }
 
-    work.interpret(lists)?;
+    interpret(&mut work, lists)?;
     Ok(work)
 }
 

@@ -2,10 +2,11 @@
 
 use super::args::RunArgs;
 use rustix::fs::{FileType, fstat};
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 use work_queue::cli::QUEUE_TYPES;
+use wq_job::record::source::is_separator;
 use wq_options::GivenOption;
 use wq_options::name::Name;
 use wq_queue::queues::{Declare, QueueName, QueueType, WorkQueue};
@@ -141,12 +142,6 @@ fn may_have_list_on_stdin(args: &RunArgs) -> bool {
     }
     let resumes_by_name = matches!(args.resume, Some(Some(_)));
     !(resumes_by_name && is_stdin_device())
-}
-
-pub fn is_separator(word: &OsStr) -> bool {
-    [":::", ":::+", "::::", "::::+"]
-        .iter()
-        .any(|separator| word == *separator)
 }
 
 fn is_stdin_device() -> bool {

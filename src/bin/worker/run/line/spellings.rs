@@ -1,13 +1,13 @@
 //! GNU parallel's spellings of options, and the short options that mean something else there.
 
 use super::advice;
-use crate::consume::workdir;
 use clap::{Arg, value_parser};
 use std::ffi::{OsStr, OsString};
 use wq_consumer::concurrency;
 use wq_options::GivenOption;
 use wq_options::name::{Name, is_one_of};
 use wq_slots::{exported_function, find_program};
+use wq_ssh::parse_workdir;
 
 /// The number of commands that run at once with `-j 0`. In GNU parallel, `-j 0` means as many as possible, which is
 /// about this number under the usual limit on open files.
@@ -30,7 +30,7 @@ pub fn extended(arg: Arg) -> Arg {
     let slots = |text: &str| concurrency(if text == "0" { MANY_SLOTS } else { text });
     let directory = |text: &str| match text {
         TEMPORARY_DIRECTORY => Ok(text.into()),
-        _ => workdir(text),
+        _ => parse_workdir(text),
     };
 
     match arg.get_long().unwrap_or_default() {

@@ -1,10 +1,10 @@
 //! Warnings for a command line that runs, but not as it would with GNU parallel.
 
-use super::command::functions_in;
-use super::work::Work;
 use crate::consume::CommandArgs;
 use std::path::Path;
 use wq_base::escape;
+use wq_job::record::work::Work;
+use wq_job::record::work::functions_in;
 use wq_options::name::Name;
 use wq_sender::{CombinedList, ValueSource};
 use wq_slots::exported_function;

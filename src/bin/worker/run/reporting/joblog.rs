@@ -1,13 +1,13 @@
 //! `--joblog`: a line for each outcome, in GNU parallel's format.
 
 use crate::consume::CommandArgs;
-use crate::run::job::record::Record;
-use crate::run::job::record::word::Word;
 use std::fs::OpenOptions;
 use std::io;
 use std::path::{self, Path, PathBuf};
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, escape, without_password};
+use wq_job::record::Record;
+use wq_job::record::word::Word;
 use wq_queue::task::TaskBody;
 use wq_sender::joblog;
 use wq_sender::joblog::{LogMode, Row};

@@ -2,16 +2,16 @@
 
 use super::failures::Failures;
 use super::tally::Tally;
-use crate::run::job::broker::Broker;
-use crate::run::job::destination::latest_redirection;
-use crate::run::job::next_step::with_caveats;
-use crate::run::job::progress::arrivals::MissingFiles;
-use crate::run::job::progress::figures::{DOUBTFUL, Figures, INCOMPLETE, JobStatus};
-use crate::run::job::progress::restarts::Restarted;
-use crate::run::job::record::End;
-use crate::run::job::store::Job;
 use wq_admin as admin;
 use wq_admin::columns::compact;
+use wq_job::broker::Broker;
+use wq_job::destination::latest_redirection;
+use wq_job::next_step::with_caveats;
+use wq_job::progress::arrivals::MissingFiles;
+use wq_job::progress::figures::{DOUBTFUL, Figures, INCOMPLETE, JobStatus};
+use wq_job::progress::restarts::Restarted;
+use wq_job::record::End;
+use wq_job::store::Job;
 use wq_ledger::{Counts, Totals};
 
 use std::time::Duration;

@@ -3,12 +3,6 @@
 //! Added workers see the new list in the job's record, and then start no task of the earlier list. The tasks that they
 //! are still running are *carried over*: they count as part of the new list, which leaves out their inputs.
 
-use crate::run::job::broker::admin_config;
-use crate::run::job::progress::added_workers::AddedWorkers;
-use crate::run::job::progress::arrivals::MissingFiles;
-use crate::run::job::progress::other_workers::Others;
-use crate::run::job::record::transition::Transition;
-use crate::run::job::store::Job;
 use crate::run::join::DEPARTURE_TIME;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -16,6 +10,12 @@ use wq_admin::{self as admin, AdminAction, CancelSyntax, CancelTarget};
 use wq_amqp::connector::Connector;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{Fault, sleep_until};
+use wq_job::broker::admin_config;
+use wq_job::progress::added_workers::AddedWorkers;
+use wq_job::progress::arrivals::MissingFiles;
+use wq_job::progress::other_workers::Others;
+use wq_job::record::transition::Transition;
+use wq_job::store::Job;
 use wq_observer::requests::{Client, Survey, WorkerRequest};
 use wq_queue::task::position_of_id;
 

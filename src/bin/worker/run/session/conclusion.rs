@@ -4,25 +4,29 @@ use super::ending::{self, Deletion, Disposal, Errors, Facts, Plan, Stop};
 use super::older_jobs;
 use super::sink::LedgerSink;
 use super::{Origin, kind_of};
-use crate::run::job::broker::{Broker, with_connection};
-use crate::run::job::progress::figures::{Figures, Progress};
-use crate::run::job::progress::other_workers::Others;
-use crate::run::job::record::transition::Transition;
-use crate::run::job::store::{Job, Lock};
 use crate::run::line::advice::WORDS_TIP;
+use crate::run::line::command::takes_input_as_argument;
 use crate::run::reporting::summary::Summary;
 use std::time::Instant;
 use wq_admin::{self as admin, AdminAction, Consent};
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind};
+use wq_job::broker::{Broker, with_connection};
+use wq_job::progress::figures::{Figures, Progress};
+use wq_job::progress::other_workers::Others;
+use wq_job::record::transition::Transition;
+use wq_job::store::{Job, Lock};
 use wq_ledger::Totals;
 use wq_observer::observe::Leftovers;
+use wq_private_broker::Watch;
 
 /// A run whose workers and sender have stopped.
 pub struct Conclusion<'a> {
     pub job: Job,
     pub lock: Lock,
     pub broker: &'a Broker,
+    /// The monitor of the private broker, if the run has used that broker.
+    pub watch: Option<&'a Watch>,
     /// Gives access to the broker. `None` if the input list had nothing left to run.
     pub config: Option<admin::Config>,
     pub started: Instant,
@@ -112,7 +116,7 @@ impl Conclusion<'_> {
         of_sink: Option<Fault>,
     ) -> Facts {
         let first = self.errors.first().map(kind_of);
-        if let Some(watch) = &self.broker.watch {
+        if let Some(watch) = self.watch {
             watch.explain(&mut self.errors);
         }
 
@@ -180,7 +184,7 @@ impl Conclusion<'_> {
     /// Records the outcomes of workers that this `worker run` did not start. Call this only when the broker has no task
     /// left: those workers' output is not available here, and a remaining task could still produce it in this run.
     fn store_other_outcomes(&self, config: &admin::Config, report: &Report) -> Result<(), Fault> {
-        let others = Others::read(&self.job, config, report)?;
+        let others = Others::read_to_store(&self.job, takes_input_as_argument, config, report)?;
         let successes = self.sink.record_other_outcomes(&others);
         others.warn_about_output(successes, report);
         Ok(())

@@ -7,15 +7,9 @@ use super::feed::Feed;
 use super::signals::Signals;
 use super::sink::LedgerSink;
 use super::{Origin, Session, carry_over, count_with_workers};
-use crate::run::job::broker::{Broker, admin_config, with_connection};
-use crate::run::job::progress::added_workers::AddedWorkers;
-use crate::run::job::progress::other_workers::{Others, is_in_history};
-use crate::run::job::record::Record;
-use crate::run::job::record::transition::Transition;
-use crate::run::job::record::word::display;
-use crate::run::job::store::lock::LineLock;
-use crate::run::job::store::{Job, Lock};
+use crate::run::client::BrokerClient;
 use crate::run::join::{DEPARTURE_TIME, is_same_work};
+use crate::run::line::command::takes_input_as_argument;
 use crate::run::line::request::RunRequest;
 use std::time::{Duration, Instant};
 use work_queue::cli::Common;
@@ -23,6 +17,14 @@ use wq_admin::{self as admin, AdminAction, CancelSyntax, CancelTarget, Consent, 
 use wq_amqp::Connection;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind, sleep_until};
+use wq_job::broker::{Broker, admin_config, with_connection};
+use wq_job::progress::added_workers::AddedWorkers;
+use wq_job::progress::other_workers::{Others, is_in_history};
+use wq_job::record::Record;
+use wq_job::record::transition::Transition;
+use wq_job::record::word::display;
+use wq_job::store::lock::LineLock;
+use wq_job::store::{Job, Lock};
 use wq_ledger::Entry;
 use wq_observer::observe::Leftovers;
 use wq_observer::requests;
@@ -65,13 +67,13 @@ impl LaterList {
         common: &Common,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
-        let broker = Broker::for_new_job(common, &request.given, report)?;
+        let client = BrokerClient::for_new_job(common, &request.given, report)?;
         let signals = Signals::install()?;
-        let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
+        let connector = client.connector(admin::RETRY_FOR, &signals.first, None)?;
         let config = admin_config(&connector, &self.job.name)?;
 
         let (has_workers, leftovers) = with_connection(&connector, report, |connection| {
-            self.move_to_broker(request, &broker, &config, connection, report)
+            self.move_to_broker(request, &client.broker, &config, connection, report)
         })?;
         self.announce(report);
         // The origin depends on the job's record as it is before the new list.
@@ -82,7 +84,7 @@ impl LaterList {
         self.begin_batch(&mut previous, report)?;
         self.settle_leftovers(previous, &config, &signals, report)?;
 
-        Session::new(self.job, self.lock, &broker, &signals).run(origin, Some(self.feed), report)
+        Session::new(self.job, self.lock, &client, &signals).run(origin, Some(self.feed), report)
     }
 
     /// Stops the tasks of the job's previous list or lets them carry over, and collects that list's outcomes.
@@ -186,7 +188,7 @@ impl LaterList {
         }
 
         match leftovers {
-            Some(_) => Others::read(&self.job, config, report),
+            Some(_) => Others::read_to_store(&self.job, takes_input_as_argument, config, report),
             None => Ok(Others::default().with_added_workers(&self.job)),
         }
     }
@@ -250,6 +252,7 @@ impl LaterList {
             job: self.job,
             lock: self.lock,
             broker,
+            watch: None,
             config: None,
             started,
             sink,

@@ -29,13 +29,7 @@ pub(super) mod start;
 mod unfinished_inputs;
 mod workers;
 
-use super::job::broker::{Broker, admin_config, with_connection};
-use super::job::cleanup::crowding;
-use super::job::destination::stdout_path;
-use super::job::progress::added_workers::AddedWorkers;
-use super::job::record::transition::Transition;
-use super::job::record::word::Word;
-use super::job::store::{Job, Lock};
+use super::client::BrokerClient;
 use super::line::call::CallOptions;
 use super::reporting::joblog::JobLog;
 use crate::consume::{JobEnd, WorkerArgs};
@@ -52,6 +46,13 @@ use wq_amqp::Connection;
 use wq_amqp::connector::{Connector, RetryFor};
 use wq_base::output::Report;
 use wq_base::{ExitCode, Fault, Kind, is_interrupted, sleep_until};
+use wq_job::broker::{admin_config, with_connection};
+use wq_job::cleanup::crowding;
+use wq_job::destination::stdout_path;
+use wq_job::progress::added_workers::AddedWorkers;
+use wq_job::record::transition::Transition;
+use wq_job::record::word::Word;
+use wq_job::store::{Job, Lock};
 use wq_ledger::DigestFile;
 use wq_observer::observe::Leftovers;
 use wq_queue::queues::{Auxiliary, QueueName, inspect_briefly};
@@ -86,17 +87,17 @@ enum QueueState {
 pub struct Session<'a> {
     job: Job,
     lock: Lock,
-    broker: &'a Broker,
+    client: &'a BrokerClient,
     signals: &'a Signals,
     started: Instant,
 }
 
 impl<'a> Session<'a> {
-    pub fn new(job: Job, lock: Lock, broker: &'a Broker, signals: &'a Signals) -> Self {
+    pub fn new(job: Job, lock: Lock, client: &'a BrokerClient, signals: &'a Signals) -> Self {
         Self {
             job,
             lock,
-            broker,
+            client,
             signals,
             started: Instant::now(),
         }
@@ -109,7 +110,7 @@ impl<'a> Session<'a> {
         feed: Option<Feed>,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
-        crowding::remind(self.broker, report);
+        crowding::remind(&self.client.broker, report);
         let options = self.options()?;
         if !options.worker.has_hosts() {
             wq_consumer::warn_of_few_threads(options.worker.slots(), report);
@@ -132,7 +133,7 @@ impl<'a> Session<'a> {
 
     fn options(&self) -> Result<CallOptions, Fault> {
         let work = self.job.record.work();
-        CallOptions::new(&work, &self.broker.options, &self.job.name)
+        CallOptions::new(&work, &self.client.options, &self.job.name)
     }
 
     fn open_joblog(
@@ -193,7 +194,7 @@ impl<'a> Session<'a> {
         report: &Report,
     ) -> Result<Option<ProgressDisplay>, Fault> {
         let connector = self
-            .broker
+            .client
             .connector(admin::RETRY_FOR, &self.signals.first, None)?;
         let config = admin_config(&connector, &self.job.name)?;
 
@@ -240,7 +241,7 @@ impl<'a> Session<'a> {
         let command = &options.worker.command;
         let parts = feed.into_parts(&self.job, command, digests, sink_of_list, report)?;
 
-        Sending::start(parts, review, &self.job, sink.clone(), self.broker, report).map(Some)
+        Sending::start(parts, review, &self.job, sink.clone(), self.client, report).map(Some)
     }
 
     /// Works until the job is finished. Returns `None` if the workers have stopped before that.
@@ -256,7 +257,7 @@ impl<'a> Session<'a> {
         report: &mut Report,
     ) -> anyhow::Result<Option<Verdict>> {
         let connector = self
-            .broker
+            .client
             .connector(RetryFor::Forever, &self.signals.first, None)?;
         let mut verdict = Verdict::default();
         // Whether the workers of the previous round have exited because they found the job finished.
@@ -422,7 +423,7 @@ impl<'a> Session<'a> {
         sink: LedgerSink,
     ) -> Result<Conclusion<'a>, Fault> {
         let interrupt = self.signals.next()?;
-        let mut connector = self.broker.connector(admin::RETRY_FOR, &interrupt, None)?;
+        let mut connector = self.client.connector(admin::RETRY_FOR, &interrupt, None)?;
         // If the job was stopped early, do not make the user wait for a broker that is down.
         if stop.verdict.is_none() {
             connector = connector.without_retries();
@@ -432,7 +433,8 @@ impl<'a> Session<'a> {
             config: Some(admin_config(&connector, &self.job.name)?),
             job: self.job,
             lock: self.lock,
-            broker: self.broker,
+            broker: &self.client.broker,
+            watch: self.client.watch.as_ref(),
             started: self.started,
             sink,
             errors,

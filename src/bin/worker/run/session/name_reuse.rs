@@ -4,13 +4,13 @@
 use super::count_with_workers;
 use super::later_list::await_hosts;
 use super::unfinished_inputs::UnfinishedInputs;
-use crate::run::job::broker::{Broker, admin_config, with_connection};
-use crate::run::job::cleanup::delete::delete_remaining_queues;
-use crate::run::job::record::Record;
-use crate::run::job::store::Job;
 use wq_amqp::connector::Connector;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind};
+use wq_job::broker::{Broker, admin_config, with_connection};
+use wq_job::cleanup::delete::delete_remaining_queues;
+use wq_job::record::Record;
+use wq_job::store::Job;
 use wq_options::name::Name;
 use wq_queue::control::stream::pause_state;
 use wq_queue::queues::QueueName;

@@ -5,19 +5,19 @@
 
 use super::count_with_workers;
 use super::unfinished_inputs::UnfinishedInputs;
-use crate::run::job::broker::with_connection;
-use crate::run::job::cleanup::prune::KEPT_JOBS;
-use crate::run::job::next_step::is_paused;
-use crate::run::job::outputs;
-use crate::run::job::progress::made_files::MadeFiles;
-use crate::run::job::record::transition::{Outcome, Transition};
-use crate::run::job::record::{End, Kinship, Record};
-use crate::run::job::store::{Job, Lock};
 use std::collections::{HashMap, HashSet};
 use wq_amqp::Connection;
 use wq_amqp::connector::Connector;
 use wq_base::output::Report;
 use wq_base::{Fault, counted};
+use wq_job::broker::with_connection;
+use wq_job::cleanup::prune::KEPT_JOBS;
+use wq_job::next_step::is_paused;
+use wq_job::outputs;
+use wq_job::progress::made_files::MadeFiles;
+use wq_job::record::transition::{Outcome, Transition};
+use wq_job::record::{End, Kinship, Record};
+use wq_job::store::{Job, Lock};
 use wq_ledger::matching::Digest;
 use wq_ledger::{Entry, Ledger};
 use wq_options::name::Name;

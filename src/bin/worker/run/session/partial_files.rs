@@ -1,11 +1,11 @@
 //! Keeps the unfinished files of `--output` out of a list. After a crash, `find` lists such a file under the name of a
 //! finished one.
 
-use crate::run::job::record::is_inside_task;
 use std::collections::VecDeque;
 use wq_base::escape;
 use wq_base::output::Report;
 use wq_files::output_file::mentions_attempts;
+use wq_job::record::is_inside_task;
 use wq_sender::ListRecord;
 
 #[derive(Default)]

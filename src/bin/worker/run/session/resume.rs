@@ -3,26 +3,28 @@
 use super::signals::Signals;
 use super::sink::LedgerSink;
 use super::{Origin, Session};
-use crate::run::job::broker::{Broker, admin_config, with_connection};
-use crate::run::job::directory::{exec_in_directory, relocate};
-use crate::run::job::lookup::choice::{self, Choice};
-use crate::run::job::lookup::select_job;
-use crate::run::job::next_step::{changed_list, warn_if_paused};
-use crate::run::job::progress::other_jobs;
-use crate::run::job::record::environment::Needs;
-use crate::run::job::record::place::Place;
-use crate::run::job::record::transition::{Correction, Transition};
-use crate::run::job::record::word::display;
-use crate::run::job::store::{Job, Lock};
-use crate::run::job::{destination, power_cut};
+use crate::run::client::{BrokerClient, given_url};
 use crate::run::line::call::CallOptions;
+use crate::run::line::command::replace_command;
 use crate::run::line::request::RunRequest;
-use crate::run::line::work::Work;
 use crate::run::reporting::joblog;
+use crate::run::selection::select_job;
 use work_queue::cli::Common;
 use wq_admin::{self as admin, AdminAction, Selection};
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind, counted, interrupt_handle, working_directory};
+use wq_job::broker::{Broker, admin_config, with_connection};
+use wq_job::directory::{exec_in_directory, relocate};
+use wq_job::lookup::choice::{self, Choice};
+use wq_job::next_step::{changed_list, warn_if_paused};
+use wq_job::progress::other_jobs;
+use wq_job::record::environment::Needs;
+use wq_job::record::place::Place;
+use wq_job::record::transition::{Correction, Transition};
+use wq_job::record::word::display;
+use wq_job::record::work::Work;
+use wq_job::store::{Job, Lock};
+use wq_job::{destination, power_cut};
 use wq_observer::observe::Leftovers;
 use wq_options::GivenOption;
 use wq_options::name::Name;
@@ -35,32 +37,34 @@ pub fn resume(
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
     let (name, common) = &select(request, common, report)?;
-    let (broker, choice) = find(name.as_ref(), request, common, report)?;
+    let (client, choice) = find(name.as_ref(), request, common, report)?;
+    let broker = &client.broker;
     let leftovers = choice.leftovers;
 
     if choice.job.record.has_succeeded() {
-        report_done(&choice.job, leftovers.unwrap_or_default(), &broker, report);
+        report_done(&choice.job, leftovers.unwrap_or_default(), broker, report);
         return Ok(ExitCode::DONE);
     }
 
-    let (mut job, lock) = lock_chosen_job(choice, &broker, report)?;
+    let (mut job, lock) = lock_chosen_job(choice, broker, report)?;
     let given = relocate(&mut job, &request.given)?;
 
     // The commands must run in the job's directory. From elsewhere, this process replaces itself with
     // `worker run --resume=NAME` in that directory, and continues here only if that fails.
-    if !is_in_directory(&job, &broker)? {
+    if !is_in_directory(&job, broker)? {
         drop(lock);
         let call = [
             "run".into(),
             Name::Resume.with_value(job.name.as_str()).word,
         ];
-        let exec_failure = exec_in_directory(&job, &call, &given, &request.words, common);
+        let url = given_url(common);
+        let exec_failure = exec_in_directory(&job, &call, &given, &request.words, url.as_deref());
         return Err(exec_failure.into());
     }
 
     warn_about_changes(&job, report)?;
     let Some(leftovers) = leftovers else {
-        return Err(conclude_without_queue(&job, &broker, report)?.into());
+        return Err(conclude_without_queue(&job, broker, report)?.into());
     };
 
     let earlier_options = job.record.options.clone();
@@ -68,11 +72,11 @@ pub fn resume(
 
     let signals = Signals::install()?;
     if leftovers.dead > 0 {
-        replay_dead_letters(&job, &broker, &signals, report)?;
+        replay_dead_letters(&job, &client, &signals, report)?;
     }
 
     let origin = Origin::Resumed { earlier_options };
-    Session::new(job, lock, &broker, &signals).run(origin, None, report)
+    Session::new(job, lock, &client, &signals).run(origin, None, report)
 }
 
 /// Returns the name of the job, if the request has one, and the options that lead to its broker.
@@ -94,25 +98,26 @@ fn find(
     request: &RunRequest,
     common: &Common,
     report: &Report,
-) -> anyhow::Result<(Broker, Choice)> {
-    let offline = Broker::offline(common, &request.given, report)?;
-    choice::check_store(name, &offline, common, report)?;
+) -> anyhow::Result<(BrokerClient, Choice)> {
+    let offline = BrokerClient::offline(common, &request.given, report)?;
+    choice::check_store(name, &offline.broker, given_url(common).as_deref(), report)?;
 
-    let broker = Broker::for_job(common, &request.given, report)?;
+    let client = BrokerClient::for_job(common, &request.given, report)?;
+    let broker = &client.broker;
     let (_handle, never) = interrupt_handle();
-    let connector = broker.connector(admin::RETRY_FOR, &never, None)?;
+    let connector = client.connector(admin::RETRY_FOR, &never, None)?;
     let choice = with_connection(&connector, report, |connection| {
         let choice = match name {
-            Some(name) => choice::named(name, &broker, connection, report)?,
-            None => choice::latest(&broker, connection, report)?,
+            Some(name) => choice::named(name, broker, connection, report)?,
+            None => choice::latest(broker, connection, report)?,
         };
-        warn_if_paused(&choice.job, &broker, connection, report);
+        warn_if_paused(&choice.job, broker, connection, report);
         Ok(choice)
     })?;
 
     choice.job.name.hint_as_job();
-    warn_about_changed_list(&choice.job, &broker, report);
-    Ok((broker, choice))
+    warn_about_changed_list(&choice.job, broker, report);
+    Ok((client, choice))
 }
 
 /// Locks the chosen job, and returns it with its current record. Fails if another process is running it.
@@ -149,11 +154,11 @@ fn warn_about_changes(job: &Job, report: &Report) -> Result<(), Fault> {
 
 fn replay_dead_letters(
     job: &Job,
-    broker: &Broker,
+    client: &BrokerClient,
     signals: &Signals,
     report: &Report,
 ) -> Result<(), Fault> {
-    let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
+    let connector = client.connector(admin::RETRY_FOR, &signals.first, None)?;
     let config = admin_config(&connector, &job.name)?;
 
     let mut silent = report.for_thread(Verbosity::Quiet);
@@ -177,7 +182,7 @@ fn apply_options(
     work.override_with(given);
 
     let correction = if request.has_command() {
-        work.replace_command(&request.words).map_err(unusable)?;
+        replace_command(&mut work, &request.words).map_err(unusable)?;
         Some(Correction {
             needs: Needs::of(&work),
             keeps_ledger: job.has_digests(),

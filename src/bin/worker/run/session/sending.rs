@@ -3,9 +3,7 @@
 use super::carry_over;
 use super::review::Review;
 use super::sink::{LedgerSink, SIGNAL_DELAY};
-use crate::run::job::broker::{Broker, work_queue};
-use crate::run::job::record::transition::Transition;
-use crate::run::job::store::Job;
+use crate::run::client::BrokerClient;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, unbounded};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,6 +13,9 @@ use wq_base::output::{Report, Verbosity};
 use wq_base::{
     Fault, Kind, SignalEscalation, WhenInterrupted, interrupt_handle, on_signal, sleep_until, spawn,
 };
+use wq_job::broker::work_queue;
+use wq_job::record::transition::Transition;
+use wq_job::store::Job;
 use wq_private_broker::Watch;
 use wq_sender::{Filter, List};
 
@@ -52,7 +53,7 @@ impl Sending {
         review: Review,
         job: &Job,
         sink: LedgerSink,
-        broker: &Broker,
+        client: &BrokerClient,
         report: &Report,
     ) -> Result<Self, Fault> {
         review.begin(job);
@@ -62,8 +63,8 @@ impl Sending {
         let is_pipe = list.may_stall();
         let (stop, stop_requests) = unbounded();
         let first_signal = request_stop_at_signal(stop.clone())?;
-        let interrupt = interrupt_on_request(stop_requests, is_pipe, broker.watch.clone())?;
-        let connector = broker.connector(RetryFor::Forever, &interrupt, None)?;
+        let interrupt = interrupt_on_request(stop_requests, is_pipe, client.watch.clone())?;
+        let connector = client.connector(RetryFor::Forever, &interrupt, None)?;
 
         report.detail("sending the list; the job cannot end before the list does");
         let mut sender = ListSender {

@@ -5,15 +5,7 @@ use super::name_reuse::{free_name, predecessor};
 use super::review::{Changes, Repeats, Review};
 use super::signals::Signals;
 use super::{Origin, Session};
-use crate::run::job::broker::{Broker, with_connection};
-use crate::run::job::cleanup::crowding;
-use crate::run::job::cleanup::prune::prune;
-use crate::run::job::lookup::is_job;
-use crate::run::job::record::environment::Needs;
-use crate::run::job::record::source::Source;
-use crate::run::job::record::{Record, is_inside_task};
-use crate::run::job::store::lock::LineLock;
-use crate::run::job::store::{Job, Lock};
+use crate::run::client::BrokerClient;
 use crate::run::line::dry_run::print_commands;
 use crate::run::line::plan::Plan;
 use crate::run::line::request::RunRequest;
@@ -26,6 +18,15 @@ use wq_amqp::Connection;
 use wq_amqp::connector::Connector;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind, concurrently, counted, now_ms, working_directory};
+use wq_job::broker::{Broker, with_connection};
+use wq_job::cleanup::crowding;
+use wq_job::cleanup::prune::prune;
+use wq_job::lookup::is_job;
+use wq_job::record::environment::Needs;
+use wq_job::record::source::Source;
+use wq_job::record::{Record, is_inside_task};
+use wq_job::store::lock::LineLock;
+use wq_job::store::{Job, Lock};
 use wq_ledger::matching::Matcher;
 use wq_ledger::{Ledger, Order};
 use wq_observer::observe::Leftovers;
@@ -105,7 +106,7 @@ pub fn prepare(request: &RunRequest, report: &Report) -> Result<(Plan, Record), 
         batch: format!("{:012x}", new_batch()),
         is_nested: is_inside_task(),
         is_anonymous: request.name.is_none(),
-        source: Some(Source::new(request, &directory)),
+        source: Some(Source::new(&request.given, &request.words, &directory)),
         needs: Needs::of(&plan.work),
         ..Record::default()
     };
@@ -125,18 +126,19 @@ impl NewJob<'_> {
         let joblog = request.output.joblog.as_deref();
         self.record.joblog = joblog.map(joblog::checked).transpose()?;
 
-        let broker = self.choose_broker(request, common, report)?;
-        let origin = self.settle_name(&broker, report)?;
+        let client = self.choose_broker(request, common, report)?;
+        let broker = &client.broker;
+        let origin = self.settle_name(broker, report)?;
 
         let signals = Signals::install()?;
-        let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
+        let connector = client.connector(admin::RETRY_FOR, &signals.first, None)?;
 
         if let Some(name) = self.name {
-            free_name(name, &self.record, &broker, &connector, report)?;
+            free_name(name, &self.record, broker, &connector, report)?;
         }
 
         let earlier = broker.store.jobs();
-        let (job, lock) = self.create_job(request, &broker, &connector, &earlier, report)?;
+        let (job, lock) = self.create_job(request, broker, &connector, &earlier, report)?;
         // From here on, another call with this command line finds the job and its lock.
         if let Some(line_lock) = self.line_lock {
             line_lock.release();
@@ -144,7 +146,7 @@ impl NewJob<'_> {
         job.name.hint_as_job();
 
         // Delete old jobs while the new job runs.
-        let session = Session::new(job, lock, &broker, &signals);
+        let session = Session::new(job, lock, &client, &signals);
         let mut silent = report.for_thread(Verbosity::Quiet);
         let ((), code) = concurrently(
             || prune(&earlier, &self.record, &connector, &mut silent),
@@ -181,14 +183,14 @@ impl NewJob<'_> {
         request: &RunRequest,
         common: &Common,
         report: &Report,
-    ) -> anyhow::Result<Broker> {
-        let broker = Broker::for_new_job(common, &request.given, report)?;
-        crowding::check_room(&broker, report)?;
+    ) -> anyhow::Result<BrokerClient> {
+        let client = BrokerClient::for_new_job(common, &request.given, report)?;
+        crowding::check_room(&client.broker, report)?;
 
-        if self.plan.runs_inputs() && !broker.is_private {
+        if self.plan.runs_inputs() && !client.broker.is_private {
             report.warn("each input is a command, so whoever can send to the job's queue can run commands as you");
         }
-        Ok(broker)
+        Ok(client)
     }
 
     /// Creates the job's record, and then its queue, so that no queue is ever without a record.

@@ -1,7 +1,6 @@
 //! Reads the inputs that a job has left in its queues. They are saved if a new job replaces that job, because they may
 //! have come from a pipe, and discarded if a later job has done them.
 
-use crate::run::job::store::Job;
 use crossbeam_channel::never;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -12,6 +11,7 @@ use wq_amqp::{AckToken, Channel, Connection, ConsumeOptions, ConsumerEvent};
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, MOVE_STATE, counted, replace_file, state_home};
 use wq_files::output_file::short_digest;
+use wq_job::store::Job;
 use wq_observer::observe::Leftovers;
 use wq_queue::queues::inspect;
 use wq_queue::task::Task;

@@ -4,9 +4,6 @@ use super::sink::LedgerSink;
 use super::{POLL_INTERVAL, count_with_workers, kind_of};
 use crate::consume;
 use crate::consume::{JobEnd, WorkerArgs};
-use crate::run::job::broker::with_connection;
-use crate::run::job::progress::added_workers::AddedWorkers;
-use crate::run::job::store::Job;
 use std::time::{Duration, Instant};
 use wq_amqp::connector::Connector;
 use wq_base::output::Report;
@@ -14,6 +11,9 @@ use wq_base::{
     Fault, InterruptHandle, Kind, WhenInterrupted, interrupt_handle, is_interrupted, sleep_until,
     spawn,
 };
+use wq_job::broker::with_connection;
+use wq_job::progress::added_workers::AddedWorkers;
+use wq_job::store::Job;
 
 /// How long a run waits for added workers that are not connected to the broker, as when their hosts are down.
 const ABSENCE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -2,10 +2,10 @@
 
 use super::Origin;
 use super::halting::Halted;
-use crate::run::job::progress::figures::{Figures, JobStatus};
-use crate::run::job::record::End;
-use crate::run::job::record::transition::Outcome;
 use wq_base::{ExitCode, Fault, Kind};
+use wq_job::progress::figures::{Figures, JobStatus};
+use wq_job::record::End;
+use wq_job::record::transition::Outcome;
 use wq_observer::observe::Leftovers;
 
 /// The evidence that a job is finished.

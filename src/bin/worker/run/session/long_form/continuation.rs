@@ -4,11 +4,7 @@
 use super::decision::{self, ListFacts, Step};
 use super::gather::Gathered;
 use super::{Call, line, messages};
-use crate::run::job::broker::{Broker, with_connection};
-use crate::run::job::progress::other_jobs::merge;
-use crate::run::job::record::End;
-use crate::run::job::store::{Job, Lock};
-use crate::run::job::{destination, power_cut};
+use crate::run::client::BrokerClient;
 use crate::run::line::dry_run::print_commands;
 use crate::run::reporting::joblog;
 use crate::run::session::feed::Content;
@@ -18,6 +14,11 @@ use std::path::PathBuf;
 use wq_admin as admin;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, interrupt_handle, private_broker};
+use wq_job::broker::with_connection;
+use wq_job::progress::other_jobs::merge;
+use wq_job::record::End;
+use wq_job::store::{Job, Lock};
+use wq_job::{destination, power_cut};
 use wq_ledger::merging::Verdicts;
 use wq_ledger::{Ledger, Totals};
 use wq_observer::observe::Leftovers;
@@ -204,8 +205,8 @@ impl Call<'_> {
         let silent = report.for_thread(Verbosity::Quiet);
         let count = || -> anyhow::Result<Option<Leftovers>> {
             let (_handle, never) = interrupt_handle();
-            let broker = Broker::open(self.common, &self.request.given, &silent)?;
-            let connector = broker.connector(admin::RETRY_FOR, &never, None)?;
+            let client = BrokerClient::open(self.common, &self.request.given, &silent)?;
+            let connector = client.connector(admin::RETRY_FOR, &never, None)?;
             let count = |connection: &mut _| Leftovers::count(connection, &job.name);
             Ok(with_connection(
                 &connector.without_retries(),

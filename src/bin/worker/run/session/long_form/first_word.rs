@@ -1,13 +1,14 @@
 //! Detects a job name that was typed where the command begins. If a list or a placeholder follows, the word after
 //! `--resume` is read as the command, although the user may mean it as the job's name.
 
-use crate::run::job::lookup;
-use crate::run::job::record::word::{Word, display};
-use crate::run::line::request::{RunRequest, is_separator};
+use crate::run::line::request::RunRequest;
 use crate::run::line::spellings::is_program;
 use std::env;
 use std::ffi::{OsStr, OsString};
 use wq_base::{Fault, Kind};
+use wq_job::lookup;
+use wq_job::record::source::is_separator;
+use wq_job::record::word::{Word, display};
 use wq_queue::queues::QueueName;
 
 /// Programs whose first argument is usually another program. A version may follow the name.

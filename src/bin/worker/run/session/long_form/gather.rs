@@ -3,16 +3,16 @@
 
 use super::Call;
 use super::decision::{Facts, JobFacts, LineFacts, Memory};
-use crate::run::job::lookup;
-use crate::run::job::record::source::Source;
-use crate::run::job::record::word::Word;
-use crate::run::job::record::{Kinship, Record};
-use crate::run::job::store::{Job, Lock};
 use crate::run::session::feed::OpenList;
 use std::collections::{HashSet, VecDeque};
 use std::path::{Path, PathBuf};
 use wq_base::Fault;
 use wq_base::output::Report;
+use wq_job::lookup;
+use wq_job::record::source::Source;
+use wq_job::record::word::Word;
+use wq_job::record::{Kinship, Record};
+use wq_job::store::{Job, Lock};
 use wq_ledger::matching::{Digest, Match, digest_of};
 use wq_ledger::{Ledger, Order};
 use wq_sender::ListRecord;

@@ -1,14 +1,17 @@
 //! Completes a command line from the job that it names, and compares the line with that job.
 
-use crate::run::job::lookup::{self, Reach};
-use crate::run::job::record::Record;
-use crate::run::job::record::source::Source;
-use crate::run::job::record::word::display;
-use crate::run::job::store::Job;
+use crate::run::client::given_url;
+use crate::run::line::command::command_args;
 use crate::run::line::request::RunRequest;
+use crate::run::selection::options_to_reach;
 use work_queue::cli::Common;
 use wq_base::output::Report;
 use wq_base::{Fault, escape};
+use wq_job::lookup::{self, Reach};
+use wq_job::record::Record;
+use wq_job::record::source::Source;
+use wq_job::record::word::display;
+use wq_job::store::Job;
 use wq_options::name::{Name, is_among, is_internal, is_one_of};
 use wq_queue::queues::QueueName;
 
@@ -22,7 +25,8 @@ pub fn select(
     let Some(name) = &request.selected_job else {
         return Ok((request.name.clone(), common.clone()));
     };
-    let Some((job, reach)) = lookup::find_job(name, common, report)? else {
+    let url = given_url(common);
+    let Some((job, reach)) = lookup::find_job(name, url.as_deref(), report)? else {
         let new_name = if lookup::is_last(name) {
             None
         } else {
@@ -34,7 +38,7 @@ pub fn select(
     lookup::announce(name, &job, report);
     let common = match reach {
         Reach::OtherMachine => common.clone(),
-        _ => lookup::options_to_reach(&job, reach, common, &request.given, report)?,
+        _ => options_to_reach(&job, reach, common, &request.given, report)?,
     };
     Ok((Some(job.name), common))
 }
@@ -68,9 +72,7 @@ pub fn with_recorded_command(request: &RunRequest, record: &Record) -> RunReques
 /// own.
 pub fn with_output_of(request: &RunRequest, record: &Record) -> RunRequest {
     let mut request = request.clone();
-    let template = record
-        .work()
-        .command_args()
+    let template = command_args(&record.work())
         .ok()
         .and_then(|command| command.output());
     let has_out = template.is_some_and(|template| {

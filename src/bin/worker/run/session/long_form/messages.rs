@@ -3,15 +3,15 @@
 use super::Call;
 use super::decision::{Refusal, Similarity};
 use super::gather::group;
-use crate::run::job::broker::Broker;
-use crate::run::job::progress::figures::DOUBTFUL;
-use crate::run::job::record::word::{Word, display};
-use crate::run::job::store::Job;
-use crate::run::job::store::lock::separate_job_tip;
 use crate::run::session::feed::too_long;
 use crate::run::session::review::Explanation;
 use std::path::Path;
 use wq_base::{Fault, Kind, counted};
+use wq_job::broker::Broker;
+use wq_job::progress::figures::DOUBTFUL;
+use wq_job::record::word::{Word, display};
+use wq_job::store::Job;
+use wq_job::store::lock::separate_job_tip;
 use wq_ledger::Totals;
 
 /// Builds the error for `refusal`, whose index refers to `jobs`.

@@ -16,10 +16,7 @@ mod skips;
 use super::feed::Content;
 use super::review::{Changes, Repeats, Review, Spellings};
 use super::{resume, start};
-use crate::run::job::broker::Broker;
-use crate::run::job::lookup;
-use crate::run::job::record::Record;
-use crate::run::job::store::lock::LineLock;
+use crate::run::client::BrokerClient;
 use crate::run::line::dry_run::print_commands;
 use crate::run::line::plan::Plan;
 use crate::run::line::request::RunRequest;
@@ -29,6 +26,10 @@ use work_queue::cli::Common;
 use work_queue::new_task::NewTaskArgs;
 use wq_base::output::Report;
 use wq_base::{ExitCode, working_directory};
+use wq_job::broker::Broker;
+use wq_job::lookup;
+use wq_job::record::Record;
+use wq_job::store::lock::LineLock;
 use wq_ledger::matching::Matcher;
 use wq_ledger::{Ledger, Order};
 use wq_queue::queues::QueueName;
@@ -53,7 +54,7 @@ struct Call<'a> {
 pub fn run(request: &RunRequest, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
     let (name, common) = &line::select(request, common, report)?;
     let name = name.as_ref();
-    let broker = &Broker::offline(common, &request.given, report)?;
+    let broker = &BrokerClient::offline(common, &request.given, report)?.broker;
 
     let directory = working_directory()?;
     let named_job = match name {

@@ -3,9 +3,9 @@
 //! Both warnings are guesses, so the job's record notes them, and each appears only once.
 
 use super::{Call, messages};
-use crate::run::job::store::Job;
 use crate::run::session::review::Fingerprints;
 use wq_base::output::Report;
+use wq_job::store::Job;
 
 impl Call<'_> {
     /// Warns if the `skipped` inputs of `job` have succeeded with another value of a variable that the command names.

@@ -2,12 +2,7 @@
 
 use super::fingerprints::{FileState, Fingerprint, Fingerprints, NameHash};
 use crate::consume::CommandArgs;
-use crate::run::job::broker::Broker;
-use crate::run::job::destination::current_redirection;
-use crate::run::job::record::Record;
-use crate::run::job::record::source::Source;
-use crate::run::job::record::word::{Word, display};
-use crate::run::job::store::Job;
+use crate::run::line::command::command_args;
 use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::fs::File;
@@ -18,6 +13,12 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use wq_base::counted;
 use wq_base::output::Report;
+use wq_job::broker::Broker;
+use wq_job::destination::current_redirection;
+use wq_job::record::Record;
+use wq_job::record::source::Source;
+use wq_job::record::word::{Word, display};
+use wq_job::store::Job;
 use wq_ledger::matching::Match;
 use wq_options::name::Name;
 use wq_queue::task::line;
@@ -331,7 +332,7 @@ impl InputFiles {
         };
 
         let work = line.work();
-        let command = work.command_args();
+        let command = command_args(&work);
         Self {
             base,
             has_groups: line.source.as_ref().and_then(Source::group).is_some(),

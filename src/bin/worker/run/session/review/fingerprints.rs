@@ -13,13 +13,13 @@
 //! A fingerprint belongs to a file name, not to an input. If the commands of several inputs write to one file that they
 //! all name, the last success therefore renews the fingerprint for all of them.
 
-use crate::run::job::store::Job;
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File, Metadata};
 use std::io::{self, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
+use wq_job::store::Job;
 use wq_ledger::matching::digest_of;
 
 const FILE: &str = "fingerprints";

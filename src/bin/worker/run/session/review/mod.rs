@@ -15,10 +15,10 @@ pub use fingerprints::Fingerprints;
 pub use repeats::{Explanation, Repeats};
 pub use spellings::Spellings;
 
-use crate::run::job::store::Job;
 use std::sync::{Arc, Mutex, MutexGuard};
 use wq_base::lock;
 use wq_base::output::{Report, Verbosity};
+use wq_job::store::Job;
 use wq_ledger::matching::Match;
 use wq_sender::ListRecord;
 

@@ -1,12 +1,12 @@
 //! Makes the writes of a run wait for room on a full disk. No input starts meanwhile, because the thread that writes
 //! also starts the inputs.
 
-use crate::run::job::destination::stdout_path;
 use std::io;
 use std::path::Path;
 use wq_base::disk::RoomWait;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{WhenInterrupted, is_interrupted};
+use wq_job::destination::stdout_path;
 
 pub(super) struct Room {
     signal: WhenInterrupted,

@@ -1,14 +1,14 @@
 //! Prints each task's output or stores it for later, records the outcome on disk, and halts the job if a write fails.
 
 use super::{Later, State};
-use crate::run::job::destination;
-use crate::run::job::progress::arrivals::Arrival;
 use crate::run::reporting::stdout;
 use crate::run::reporting::summary::Earlier;
 use std::io;
 use std::time::{Duration, Instant};
 use wq_base::output::stdout_fault;
 use wq_base::{Fault, Kind, sleep_until};
+use wq_job::destination;
+use wq_job::progress::arrivals::Arrival;
 use wq_ledger::matching::Removed;
 use wq_ledger::{Entry, Step};
 use wq_slots::sink::{Ending, Failure, HaltAction, Notice, Output, TaskOutcome};

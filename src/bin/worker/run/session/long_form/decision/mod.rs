@@ -1,9 +1,9 @@
 //! Decides which job a command line continues, whether the line is refused, and which other jobs' work it may repeat.
 //! No I/O.
 
-use crate::run::job::record::Kinship;
 use crate::run::session::feed::Content;
 use std::cmp::Reverse;
+use wq_job::record::Kinship;
 
 /// The maximum number of stored jobs that are searched in order to warn that a finished input runs again. The limit
 /// applies separately to superseded jobs with the same command line, and to jobs with a similar command line.

@@ -1,0 +1,110 @@
+//! Works out the figures of the listed jobs, from their ledgers and their queues.
+
+use crate::broker::admin_config;
+use crate::cleanup::prune::is_pruned;
+use crate::progress::figures::{Figures, Progress};
+use crate::progress::other_workers::Others;
+use crate::store::Job;
+use wq_amqp::Connection;
+use wq_amqp::connector::Connector;
+use wq_base::Fault;
+use wq_base::output::Report;
+use wq_observer::observe::Leftovers;
+
+pub(super) struct Row {
+    pub job: Job,
+    pub figures: Figures,
+    pub has_queue: bool,
+}
+
+/// Returns a row for each of the `recorded` jobs that still exists, the oldest first.
+pub(super) fn with_figures(
+    recorded: Vec<Job>,
+    connector: &Connector,
+    connection: &mut Connection,
+    report: &Report,
+) -> Result<Vec<Row>, Fault> {
+    let mut jobs = Vec::new();
+    for job in recorded.into_iter().rev() {
+        match row_of(&job, connector, connection, report) {
+            Ok(row) => jobs.extend(row),
+            Err(_) if connection.is_alive() && is_pruned(&job) => {}
+            Err(fault) => return Err(fault),
+        }
+    }
+    Ok(jobs)
+}
+
+/// Returns the row that describes `job`, or `None` if nothing is left of the job.
+pub(super) fn row_of(
+    job: &Job,
+    connector: &Connector,
+    connection: &mut Connection,
+    report: &Report,
+) -> Result<Option<Row>, Fault> {
+    // A job that has succeeded is not running even if it is locked: `worker run` also locks old jobs to delete them.
+    let is_running = !job.record.has_succeeded() && job.is_running();
+    let Some(leftovers) = Leftovers::count(connection, &job.name)? else {
+        return row_without_queue(job, is_running, report);
+    };
+
+    let mut ledger = job.read_ledger()?;
+    // Add the outcomes of other workers from the job's history. This changes the ledger only in memory.
+    if Figures::lacks_outcomes(&job.record, ledger.totals(), leftovers) {
+        let config = admin_config(connector, &job.name)?;
+        let others = Others::read(job, &config, report).unwrap_or_default();
+        others.add_to_ledger(&mut ledger, &mut |_| {});
+    }
+
+    let progress = if is_running {
+        Progress::Running
+    } else if leftovers.has_no_tasks() {
+        Progress::Exhausted
+    } else {
+        Progress::Stopped
+    };
+    Ok(Some(Row {
+        job: job.clone(),
+        figures: Figures::new(&job.record, ledger.totals(), leftovers, progress),
+        has_queue: true,
+    }))
+}
+
+/// Returns the row of a job whose queue is gone. If the job has ended and its outcomes are not kept for `--resume`,
+/// returns `None`, and removes the job provided that it is unlocked and was started on this machine. Also returns
+/// `None` if another process has deleted the job.
+fn row_without_queue(job: &Job, is_running: bool, report: &Report) -> Result<Option<Row>, Fault> {
+    if !job.record.outlives_queues() {
+        remove_if_started_here(job, report)?;
+        return Ok(None);
+    }
+
+    let progress = if is_running {
+        Progress::Running
+    } else {
+        Progress::Stopped
+    };
+    let totals = job.read_ledger()?.totals();
+    let row = Row {
+        job: job.clone(),
+        figures: Figures::new(&job.record, totals, Leftovers::default(), progress),
+        has_queue: false,
+    };
+
+    // Another process may have deleted the job meanwhile.
+    let still_exists = job.reload()?.is_some();
+    Ok(still_exists.then_some(row))
+}
+
+/// Removes the files of `job`, unless it is locked or was started on another machine. For another machine that shares
+/// the home directory, `localhost` is a different broker, which may still have the job's queue.
+fn remove_if_started_here(job: &Job, report: &Report) -> Result<(), Fault> {
+    let Some(lock) = job.try_lock()? else {
+        return Ok(());
+    };
+
+    if job.record.host == report.host() {
+        job.remove(lock);
+    }
+    Ok(())
+}

@@ -1,0 +1,403 @@
+//! The record of a job, which stores its command, its options and its state. The outcomes are in the job's ledger,
+//! and the tasks are in the broker. Only a `transition` changes a stored record.
+//!
+//! A record holds each `word` of the command and of its `options`, the names that the command takes from the `environment`, the `source` of
+//! the list, and the `place` in which the job runs. The command and the options together are the job's `work`.
+
+pub mod environment;
+mod options;
+pub mod place;
+pub mod source;
+pub mod transition;
+pub mod word;
+pub mod work;
+
+use environment::Needs;
+use place::{Place, Relation};
+use serde::{Deserialize, Serialize};
+use source::Source;
+use std::ffi::{OsStr, OsString};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use word::Word;
+use work::Work;
+use wq_base::now_ms;
+use wq_options::name::{Name, is_internal};
+use wq_options::scope::{Scope, within};
+use wq_queue::task::Batches;
+
+/// The record of a job. It is stored on disk, so later releases must still be able to read it. It holds no URL, no
+/// input and no value of an environment variable.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Record {
+    pub name: String,
+    /// When the job started or was last resumed with an input list, in milliseconds since 1970.
+    pub started_ms: u64,
+    /// The machine on which the job started or was last resumed with an input list.
+    pub host: String,
+    /// The working directory in which the job got its latest input list, as the shell named it (links are not
+    /// resolved).
+    pub directory: Word,
+    /// The job's working directory and its `--workdir`, with symbolic links resolved. Records of release 0.6.0 and
+    /// earlier lack this field.
+    #[serde(default)]
+    pub places: Places,
+    pub command: Vec<Word>,
+    /// The worker's options.
+    #[serde(with = "options")]
+    pub options: Vec<Word>,
+    pub keep_order: bool,
+    /// The absolute path of `--joblog`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub joblog: Option<Word>,
+    /// The `--joblog` files of the job's earlier runs, to which a later run may append again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_joblogs: Vec<Word>,
+    /// The batch ID of the tasks of the job's first input list. It also distinguishes jobs that have the same name.
+    pub batch: String,
+    /// The total number of the job's inputs, or `None` until its latest input list has been sent completely.
+    pub sent: Option<u64>,
+    /// How many inputs had succeeded at the end of the job's latest run, not counting runs that were killed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub successes: Option<u64>,
+    /// Whether this job was started from within a task of another job.
+    #[serde(default)]
+    pub is_nested: bool,
+    /// Whether the job has a generated name, which no call with an input list has used. Records of release 0.7.0 and
+    /// earlier lack this field, so their jobs count as named.
+    #[serde(default)]
+    pub is_anonymous: bool,
+    pub end: Option<End>,
+    /// Why the job's latest run stopped early, as a clause that follows "because". `None` if the run reached the end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stop_reason: Option<String>,
+    /// The file to which stdout was redirected in the job's latest run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stdout: Option<Word>,
+    /// Where the job's input list came from. `None` in a job of release 0.5.0 or earlier; such a job also lacks the
+    /// hashes of its inputs.
+    pub source: Option<Source>,
+    #[serde(default)]
+    pub needs: Needs,
+    /// Whether the job's recorded outcomes are kept even after the job has succeeded. `--resume COMMAND` sets this
+    /// flag, because the user is likely to repeat that command line, which must then skip the finished inputs.
+    #[serde(default)]
+    pub keeps_ledger: bool,
+    /// Whether the job's latest run also used the outcomes of other jobs with the same command line to skip inputs. If
+    /// so, a suggested `--resume` command must not name this job with `-q`, because a named job ignores other jobs.
+    #[serde(default)]
+    pub consults_others: bool,
+    /// Whether a warning has said that this command line skips the inputs of jobs from before a run without `--resume`.
+    #[serde(default)]
+    pub has_reported_older_jobs: bool,
+    /// A time in milliseconds since 1970. When this job is resumed, the successes of jobs with the same command line
+    /// that started before this time are ignored. Read it through [`Self::hides_before`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hides_before_ms: Option<u64>,
+    #[serde(default)]
+    pub queues: Queues,
+}
+
+/// The real directories behind a job's working directory and its `--workdir`.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Places {
+    pub directory: Option<Place>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workdir: Option<Place>,
+}
+
+/// How a recorded job relates to a new invocation of `worker run` that has the same command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kinship {
+    SameLine,
+    /// The job has the same working directory as the new invocation, but reads its inputs or passes them to the command
+    /// in another way. For example, only one of the two has `-0`, or quotes around the command.
+    OtherReading,
+    /// The job ran its commands in the same real directory as the new invocation would, but reached that directory in
+    /// another way: through a symbolic link, or with `--workdir`.
+    SameDirectory,
+    /// The directory in which the job's commands ran seems to have moved to where the new invocation would run them.
+    Moved,
+}
+
+/// The state of a job's queues on its current and earlier brokers.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub struct Queues {
+    /// How many more input lists the job has sent after its first, through `--resume COMMAND`.
+    pub later_lists: u64,
+    /// Whether the broker may still have tasks from an input list that a newer list has replaced.
+    pub has_stale_tasks: bool,
+    /// How many tasks from replaced input lists the broker had when they were last counted.
+    pub stale_tasks: u64,
+    /// The IDs of the tasks that added workers were running when the latest list replaced theirs. That list has sent no
+    /// other tasks for their inputs.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub carried: Vec<String>,
+    /// Whether the job's queues have been deleted, so that only its files on disk remain.
+    pub is_pruned: bool,
+    /// The job-record directories of the brokers that the job has used before. Those brokers may still have its queues.
+    pub earlier_stores: Vec<Word>,
+}
+
+/// How a job has ended. A job ends only when it has neither tasks nor dead letters left.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum End {
+    Succeeded,
+    Failed,
+}
+
+impl Record {
+    pub fn directory(&self) -> PathBuf {
+        self.directory.to_path()
+    }
+
+    pub fn joblog(&self) -> Option<PathBuf> {
+        self.joblog.as_ref().map(Word::to_path)
+    }
+
+    pub fn place(&self) -> Place {
+        let place = self.places.directory.clone();
+        place.unwrap_or_else(|| Place::without_identity(&self.directory()))
+    }
+
+    /// Returns the directory of the job's files, if `--workdir` names one.
+    pub fn workdir(&self) -> Option<PathBuf> {
+        self.work().workdir().map(PathBuf::from)
+    }
+
+    /// Returns the template of `--output`, if the job has that option.
+    pub fn output(&self) -> Option<OsString> {
+        Name::Output.value(&self.work().options).map(OsString::from)
+    }
+
+    pub fn workdir_place(&self) -> Option<Place> {
+        let place = self.places.workdir.clone();
+        place.or_else(|| Some(Place::without_identity(&self.workdir()?)))
+    }
+
+    /// Returns the directory in which the commands run: `--workdir`, or else the job's working directory.
+    pub fn commands_place(&self) -> Place {
+        self.workdir_place().unwrap_or_else(|| self.place())
+    }
+
+    /// Stores which real directories the working directory and `--workdir` resolve to at present.
+    pub fn resolve_places(&mut self) {
+        self.places = Places {
+            directory: Some(Place::of(&self.directory())),
+            workdir: self.workdir().as_deref().map(Place::of),
+        };
+    }
+
+    /// Whether `directory` is the job's working directory, under any of its names.
+    pub fn runs_in(&self, directory: &Path) -> bool {
+        self.place()
+            .relation_to(&Place::without_identity(directory))
+            == Relation::Own
+    }
+
+    /// Returns the directory in which the job's remaining inputs run. This is the working directory as the shell named
+    /// it, or its resolved path if that name no longer leads to a directory.
+    pub fn list_directory(&self) -> PathBuf {
+        let typed = self.directory();
+        let real = self.place().latest();
+        if real.is_dir() && !typed.is_dir() {
+            real
+        } else {
+            typed
+        }
+    }
+
+    /// Whether the job's remaining inputs may run in `directory`: it is where the job last ran, or is reached through
+    /// the same symbolic link.
+    pub fn continues_in(&self, directory: &Path) -> bool {
+        let own = self.place();
+        let call = Place::without_identity(directory);
+        own.has_link_of(&call) || own.latest() == call.latest()
+    }
+
+    /// Whether a `worker` command in `directory` that names no job may select this job. The job must run in that
+    /// directory. A job that was started from inside a task is selected only if this process is inside a task too.
+    pub fn belongs_to(&self, directory: &Path) -> bool {
+        self.runs_in(directory) && (!self.is_nested || is_inside_task())
+    }
+
+    pub fn work(&self) -> Work {
+        Work {
+            command: self.command.iter().map(Word::to_os_string).collect(),
+            options: self.options.iter().map(Word::to_option).collect(),
+        }
+    }
+
+    /// Returns the job's options as a user would type them, without the internal options that say how the command is
+    /// read.
+    pub fn typed_options(&self) -> Vec<Word> {
+        let mut options = self.options.clone();
+        options.retain(|word| !is_internal(&word.to_option()));
+
+        if self.keep_order {
+            options.insert(0, Word::Text("--keep-order".to_owned()));
+        }
+        options
+    }
+
+    /// Returns how this job relates to a new invocation of `worker run`, or `None` if they are unrelated. `line` is the
+    /// record that a new job would get from that invocation.
+    pub fn kinship(&self, line: &Self) -> Option<Kinship> {
+        // A different `--output` template makes different files, so neither job has done the other's work.
+        if self.output() != line.output() {
+            return None;
+        }
+        let is_same_command = self.command == line.command;
+        let is_same_apart_from_quotes =
+            is_same_command || as_one_word(&self.command) == as_one_word(&line.command);
+        if !is_same_apart_from_quotes {
+            return None;
+        }
+
+        // With the same directory and `--workdir`, what is left to compare is how the inputs reach the command.
+        if self.has_same_workdir(line) && self.runs_in(&line.directory()) {
+            let is_same_line = is_same_command && self.treats_inputs_like(line);
+            return Some(if is_same_line {
+                Kinship::SameLine
+            } else {
+                Kinship::OtherReading
+            });
+        }
+
+        // Otherwise the commands may still run in the same real directory, or that directory may have moved.
+        match self.commands_place().relation_to(&line.commands_place()) {
+            Relation::Own | Relation::Visited => Some(Kinship::SameDirectory),
+            Relation::Moved => Some(Kinship::Moved),
+            Relation::Other => None,
+        }
+    }
+
+    /// Whether both jobs have the same `--workdir`, or neither has that option.
+    fn has_same_workdir(&self, line: &Self) -> bool {
+        match (&self.workdir_place(), &line.workdir_place()) {
+            (Some(own), Some(other)) => own.relation_to(other) == Relation::Own,
+            (None, None) => true,
+            (Some(_), None) | (None, Some(_)) => false,
+        }
+    }
+
+    /// Whether both jobs read their lists alike, as far as that is recorded, and pass the inputs to the command alike.
+    fn treats_inputs_like(&self, line: &Self) -> bool {
+        let reads_alike = match (&self.source, &line.source) {
+            (Some(own), Some(other)) => own.reading() == other.reading(),
+            _ => true,
+        };
+        reads_alike && self.format() == line.format()
+    }
+
+    /// Whether `line` only adds words to this job's command, or only removes words. A command in which a word differs,
+    /// such as a date or a destination, is likely meant as other work.
+    pub fn is_edited_by(&self, line: &Self) -> bool {
+        if self.output() != line.output() || self.workdir() != line.workdir() {
+            return false;
+        }
+
+        let own = as_one_word(&self.command);
+        let other = as_one_word(&line.command);
+        has_more_words(&own, &other) || has_more_words(&other, &own)
+    }
+
+    /// Whether the command of `line` is this job's command with exactly one word replaced.
+    pub fn differs_in_one_word(&self, line: &Self) -> bool {
+        let own = as_one_word(&self.command);
+        let other = as_one_word(&line.command);
+        has_one_other_word(&own.to_string_lossy(), &other.to_string_lossy())
+    }
+
+    /// Returns the options that say how the command gets an input.
+    pub fn format(&self) -> Vec<Word> {
+        let work = self.work();
+        let mut options = within(&work.options, &[Scope::Format]);
+
+        // Leave out the flag that says whether the command runs in a shell. It can differ between identical command
+        // lines, because it depends on which files and exported functions exist at the time.
+        Name::InternalShell.remove_from(&mut options);
+        options.retain(|option| !Name::InternalLists.matches(option) || option.value() != "1");
+
+        options
+            .into_iter()
+            .map(|option| option.word.into())
+            .collect()
+    }
+
+    /// Returns a time in milliseconds since 1970: the successes of jobs with the same command line that started before
+    /// it must be ignored. It is the start of a run without `--resume` that did not send its whole input list. That run
+    /// may have been meant to redo any input, so no older success can be trusted.
+    pub fn hides_before(&self) -> Option<u64> {
+        let is_cut_short = !self.keeps_ledger && self.sent.is_none();
+        if is_cut_short {
+            Some(self.started_ms)
+        } else {
+            self.hides_before_ms
+        }
+    }
+
+    pub fn batches(&self) -> Batches {
+        Batches::new(
+            &self.batch,
+            self.queues.later_lists,
+            self.queues.carried.clone(),
+        )
+    }
+
+    /// Returns the batch IDs of the job's lists, if it has had several.
+    pub fn several_lists(&self) -> Option<Batches> {
+        (self.queues.later_lists > 0).then(|| self.batches())
+    }
+
+    pub fn set_work(&mut self, work: Work) {
+        self.command = work.command.into_iter().map(Word::from).collect();
+        let options = work.options.into_iter();
+        self.options = options.map(|option| option.word.into()).collect();
+    }
+
+    pub fn age(&self) -> Duration {
+        Duration::from_millis(now_ms().saturating_sub(self.started_ms))
+    }
+
+    /// Whether the job is still of use when its queues are gone.
+    pub(crate) fn outlives_queues(&self) -> bool {
+        self.end.is_none() || self.keeps_ledger || self.queues.is_pruned
+    }
+
+    pub fn has_succeeded(&self) -> bool {
+        self.end == Some(End::Succeeded)
+    }
+}
+
+fn as_one_word(command: &[Word]) -> OsString {
+    let words: Vec<_> = command.iter().map(Word::to_os_string).collect();
+    words.join(" ".as_ref())
+}
+
+/// Whether `long` has all the words of `short` in their order, and further words.
+fn has_more_words(long: &OsStr, short: &OsStr) -> bool {
+    let long = long.to_string_lossy();
+    let short = short.to_string_lossy();
+    if long.split_whitespace().count() <= short.split_whitespace().count() {
+        return false;
+    }
+
+    let mut rest = long.split_whitespace();
+    short
+        .split_whitespace()
+        .all(|word| rest.any(|other| other == word))
+}
+
+fn has_one_other_word(first: &str, second: &str) -> bool {
+    let pairs = first.split_whitespace().zip(second.split_whitespace());
+    first.split_whitespace().count() == second.split_whitespace().count()
+        && pairs.filter(|(left, right)| left != right).count() == 1
+}
+
+/// Whether a worker has started this process, directly or not. A worker sets `WORKER_SLOT` for every command.
+pub fn is_inside_task() -> bool {
+    std::env::var_os("WORKER_SLOT").is_some()
+}

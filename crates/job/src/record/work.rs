@@ -1,0 +1,163 @@
+//! The command and the options of a job, as the words that its record stores.
+
+use std::collections::BTreeMap;
+use std::env;
+use std::ffi::OsString;
+use std::path::{self, Path, PathBuf};
+use wq_options::GivenOption;
+use wq_options::name::{Name, is_among};
+use wq_options::scope::{Scope, within};
+use wq_slots::exported_function;
+use wq_ssh::{Host, HostList, parse_workdir};
+
+/// What a job runs for each task.
+#[derive(Clone, Debug)]
+pub struct Work {
+    pub command: Vec<OsString>,
+    pub options: Vec<GivenOption>,
+}
+
+impl Work {
+    pub fn has(&self, option: Name) -> bool {
+        option.is_in(&self.options)
+    }
+
+    pub fn has_hosts(&self) -> bool {
+        !within(&self.options, &[Scope::Hosts]).is_empty()
+    }
+
+    pub fn transfers(&self) -> bool {
+        self.has(Name::Transfer)
+    }
+
+    /// Returns the directory of the job's files, if `--workdir` names one. Under `--transfer`, the files are in the
+    /// working directory, and that option only places the scratch directories.
+    pub fn workdir(&self) -> Option<&Path> {
+        if self.transfers() {
+            return None;
+        }
+        Name::Workdir.value(&self.options).map(Path::new)
+    }
+
+    /// Returns the directory that `--workdir` means on this machine. Over ssh, a relative name starts at the home
+    /// directory. Returns `None` without that option, and for options with which no worker would start.
+    pub fn local_workdir(&self) -> Option<PathBuf> {
+        let text = Name::Workdir.value(&self.options)?.to_str()?;
+        let workdir = PathBuf::from(parse_workdir(text).ok()?);
+        if !self.has_hosts() {
+            return None;
+        }
+
+        let mut has_local_host = false;
+        for option in self
+            .options
+            .iter()
+            .filter(|option| Name::Sshlogin.matches(option))
+        {
+            let HostList(hosts) = option.value().to_str()?.parse().ok()?;
+            has_local_host |= hosts.iter().any(Host::is_local);
+        }
+        if has_local_host || workdir == Path::new(".") {
+            return Some(workdir);
+        }
+
+        let home = env::var_os("HOME").unwrap_or_default();
+        Some(Path::new(&home).join(workdir))
+    }
+
+    /// Fails with a usage error if files are to travel, but there are no hosts.
+    pub fn check_transfer(&self) -> Result<(), String> {
+        if self.transfers() && !self.has_hosts() {
+            return Err("--transfer sends files to other machines, so it needs -S".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Prepares `--workdir` for a job without hosts. The option takes effect only with `-S`, so this adds `-S :` (the
+    /// local host) and makes the path absolute. If the path is the current directory, drops the option instead.
+    pub fn normalize_local_workdir(&mut self) -> Result<(), String> {
+        let Some(typed) = Name::Workdir.value(&self.options) else {
+            return Ok(());
+        };
+
+        let name = typed.to_string_lossy();
+        if name.contains('{') && name.contains('}') {
+            return Err(
+                "--workdir takes no placeholders; change the directory in the command, as in: 'cd {//} && \
+                 make'".to_owned(),
+            );
+        }
+
+        let directory = path::absolute(typed);
+        let directory = directory.map_err(|error| format!("cannot use --workdir: {error}"))?;
+
+        Name::Workdir.remove_from(&mut self.options);
+        if directory.canonicalize().ok() != Path::new(".").canonicalize().ok() {
+            self.options.push(Name::Sshlogin.with_value(":"));
+            self.options.push(Name::Workdir.with_value(directory));
+        }
+        Ok(())
+    }
+
+    /// Applies the `given` options that a job records, replacing any options of the same name. New hosts replace all
+    /// earlier hosts.
+    pub fn override_with(&mut self, given: &[GivenOption]) {
+        let given = within(given, &Scope::RECORDED);
+        self.options.retain(|old| !is_among(old, &given));
+
+        let hosts = within(&given, &[Scope::Hosts]);
+        if matches!(&hosts[..], [only] if only.value() == ":") {
+            Name::Workdir.remove_from(&mut self.options);
+        }
+        if !hosts.is_empty() {
+            self.options.retain(|old| !Scope::Hosts.has(&old.name));
+        }
+
+        self.options.extend(given);
+    }
+
+    pub fn runs_in_shell(&self) -> bool {
+        self.has(Name::InternalShell)
+    }
+
+    pub fn first_word(&self) -> OsString {
+        let first = self.command.first().cloned().unwrap_or_default();
+        match first.to_string_lossy().split_whitespace().next() {
+            Some(word) if self.runs_in_shell() => word.into(),
+            _ => first.clone(),
+        }
+    }
+
+    /// Returns the variables that the hosts need for those functions of this call's environment that a shell command
+    /// names.
+    pub fn function_variables(&self) -> Vec<String> {
+        if !self.runs_in_shell() || !self.has_hosts() {
+            return Vec::new();
+        }
+
+        let functions = functions_in(self.command.join(" ".as_ref())).into_values();
+        functions.map(|(variable, _)| variable).collect()
+    }
+}
+
+/// Returns the exported functions that `line` names, directly or through other functions. Each name maps to the
+/// function's environment variable and its body.
+pub fn functions_in(line: OsString) -> BTreeMap<String, (String, OsString)> {
+    let mut functions = BTreeMap::new();
+    let mut texts = vec![line];
+
+    while let Some(text) = texts.pop() {
+        let text = text.to_string_lossy();
+        for name in text.split(|c: char| !c.is_alphanumeric() && !"_-.:".contains(c)) {
+            if functions.contains_key(name) {
+                continue;
+            }
+            if let Some((variable, body)) = exported_function(name) {
+                texts.push(body.clone());
+                functions.insert(name.to_owned(), (variable, body));
+            }
+        }
+    }
+
+    functions
+}

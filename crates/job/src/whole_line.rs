@@ -1,0 +1,42 @@
+//! Rebuilds the command line that continues a job with its whole input list.
+
+use super::record::word::display;
+use super::store::Job;
+use wq_base::working_directory;
+
+/// Returns a `worker run --resume` command line that repeats the command and the input list of `job`. Returns `None` if
+/// the job has not stored the hashes of its inputs, without which that line cannot skip finished inputs. The line
+/// includes `access_options` (the broker's URL and credentials, each after a space), and ends in `redirection`.
+pub(crate) fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<String> {
+    let record = &job.record;
+    let source = record.source.as_ref()?;
+    if !job.has_digests() {
+        return None;
+    }
+
+    let mut options = record.typed_options();
+    // Append the options of the list, without repeating any.
+    options.retain(|option| !source.options().contains(option));
+    options.extend_from_slice(source.options());
+
+    // Only a job that was named with `-q` ignores the outcomes of other jobs.
+    let was_named = !record.consults_others;
+    let name = if was_named {
+        format!(" {}", job.name.as_option("-q"))
+    } else {
+        String::new()
+    };
+    let run = format!("worker run --resume{name}{access_options}");
+    let options = display(&options);
+    let command = display(&record.command);
+    let mut parts = vec![&run, &options, "--", &command, source.lists()];
+    parts.retain(|part| !part.is_empty());
+    let line = parts.join(" ");
+
+    // From another directory, the line first changes to the job's directory, in a subshell.
+    if working_directory().is_ok_and(|directory| record.continues_in(&directory)) {
+        return Some(line + redirection);
+    }
+    let directory = display(&[record.list_directory().as_path().into()]);
+    Some(format!("(cd {directory} && {line}){redirection}"))
+}

@@ -1,0 +1,65 @@
+//! `worker jobs`: opens the broker, and has its jobs listed or deleted.
+
+use super::client::{BrokerClient, given_url};
+use super::line::args::JobsArgs;
+use super::line::command::takes_input_as_argument;
+use work_queue::cli::Common;
+use wq_admin::management::Address;
+use wq_admin::{self as admin, Consent};
+use wq_base::output::Report;
+use wq_base::{ExitCode, SignalEscalation, on_signal};
+use wq_job::list::{self, Deletion, ListConfig};
+use wq_options::name::Name;
+use wq_queue::queues::QueueName;
+
+/// Runs `worker jobs`. If `--job` has selected a job, `only` is its name.
+pub fn list_jobs(
+    args: &JobsArgs,
+    only: Option<&QueueName>,
+    common: &Common,
+    report: &mut Report,
+) -> anyhow::Result<ExitCode> {
+    let url = given_url(common);
+    let url = url.as_deref();
+    if list::has_never_run_job(url, report) {
+        list::note_other_jobs(0, url, report)?;
+        return Ok(ExitCode::DONE);
+    }
+
+    let config = ListConfig {
+        url,
+        only,
+        management: Address::given(args.management.clone())?,
+        deletion: deletion(args),
+    };
+    let client = match BrokerClient::open(common, &args.given, report) {
+        Ok(client) => client,
+        Err(error) => {
+            // Without a broker, show what the ledgers know before failing.
+            if config.deletion.is_none() {
+                list::print_from_ledgers(only, url, report);
+            }
+            return Err(error);
+        }
+    };
+
+    let interrupt = on_signal(SignalEscalation::FIRST, || {})?;
+    let api_scheme = config.management.as_ref().map(Address::scheme);
+    let connector = client.connector(admin::RETRY_FOR, &interrupt, api_scheme)?;
+    Ok(list::run(&config, &client.broker, &connector, report)?)
+}
+
+fn deletion(args: &JobsArgs) -> Option<Deletion<'_>> {
+    let consent = if args.yes {
+        Consent::Given
+    } else {
+        Consent::Missing
+    };
+
+    Some(Deletion {
+        older_than: args.delete_older_than?,
+        queue: Name::Queue.value(&args.given),
+        consent,
+        takes_argument: takes_input_as_argument,
+    })
+}
