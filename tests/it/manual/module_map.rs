@@ -124,3 +124,27 @@ fn only_options_uses_clap_and_only_amqp_uses_the_client_library() {
         );
     }
 }
+
+/// The crates that the crate `name` depends on, also in its tests and through other crates.
+fn crates_below(name: &str) -> BTreeSet<String> {
+    let path = env::root().join("crates").join(name).join("Cargo.toml");
+    let manifest = fs::read_to_string(path).unwrap();
+    let direct = manifest
+        .lines()
+        .filter_map(|line| line.strip_prefix("wq-")?.split('.').next());
+
+    let mut below = BTreeSet::new();
+    for dependency in direct.filter(|dependency| *dependency != "fuzz") {
+        below.extend(crates_below(dependency));
+        below.insert(dependency.to_owned());
+    }
+    below
+}
+
+#[test]
+fn the_crates_that_need_no_broker_build_without_the_client_library() {
+    for name in ["files", "ledger", "template", "base", "options"] {
+        assert!(!crates_below(name).contains("amqp"), "{name}");
+    }
+    assert!(crates_below("job").contains("amqp"));
+}

@@ -161,3 +161,42 @@ pub fn functions_in(line: OsString) -> BTreeMap<String, (String, OsString)> {
 
     functions
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn local_workdir(options: &[&str]) -> Option<PathBuf> {
+        let options = options
+            .iter()
+            .map(|word| GivenOption::from_word(word.into()));
+        let work = Work {
+            command: Vec::new(),
+            options: options.collect(),
+        };
+        work.local_workdir()
+    }
+
+    #[test]
+    fn a_relative_workdir_starts_at_home_unless_this_machine_is_a_host() {
+        let home = PathBuf::from(env::var_os("HOME").unwrap_or_default());
+        for (hosts, workdir, expected) in [
+            ("--sshlogin=node1", "--workdir=data", home.join("data")),
+            (
+                "--sshloginfile=hosts",
+                "--workdir=~/data",
+                home.join("data"),
+            ),
+            ("--sshlogin=node1", "--workdir=/data", "/data".into()),
+            ("--sshlogin=node1", "--workdir=.", ".".into()),
+            ("--sshlogin=node1,2/:", "--workdir=data", "data".into()),
+        ] {
+            assert_eq!(
+                local_workdir(&[hosts, workdir]),
+                Some(expected),
+                "{hosts} {workdir}"
+            );
+        }
+        assert_eq!(local_workdir(&["--sshlogin=node1"]), None);
+    }
+}
