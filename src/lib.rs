@@ -3,27 +3,34 @@
 //! **The promise.** A task that `new_task` reported as sent runs at least once, or ends in the
 //! dead-letter queue with the reason.
 //!
-//! This library has the options that both programs share, and turns them into a connection. The work is done in
-//! `crates/`, which `docs/internals/architecture.md` describes. Each of these modules imports only those below it.
+//! This library turns the options that both programs share, [`Common`](cli::Common), into a [`Connection`] and a
+//! declared [`WorkQueue`]. A program that uses it accepts the same URLs, TLS options and queues as they do.
+//!
+//! # Example
+//!
+//! The program also depends on `clap` 4, with the feature `derive`.
+//!
+//! ```no_run
+#![doc = include_str!("../tests/it/manual/library/example.rs")]
+//! ```
+//!
+//! # Modules
+//!
+//! The work is done in `crates/`, which `docs/internals/architecture.md` describes. Each of these modules imports only
+//! those below it.
 //!
 //! - [`new_task`]: the options for sending tasks.
 //! - [`cli`]: the options for the broker, the queue and the output, their help, and the process's entry point.
-//!
-//! The re-exports keep the library's released paths valid. The two programs use the crates directly.
+//! - `released`: the other paths of release 1.0.0, which stay valid but are hidden from this documentation.
 
 pub mod cli;
 pub mod new_task;
+mod released;
 
-pub use wq_amqp as amqp;
-pub use wq_base as base;
-pub use wq_base::output;
-pub use wq_queue::{control, publisher, queues, task};
+pub use wq_amqp::connector::{Connector, RetryFor};
+pub use wq_amqp::{Channel, Connection};
+pub use wq_base::{Fault, interrupt_handle};
+pub use wq_queue::queues::WorkQueue;
 
-/// The record of a job, which `--history` turns on.
-pub mod history {
-    pub use wq_base::now_ms;
-    pub use wq_queue::barrier::{
-        announce_barrier, announce_start, fed_pipe, feeds_starting_sender, has_barrier, pipe_name,
-    };
-    pub use wq_queue::history::*;
-}
+#[doc(hidden)]
+pub use released::{amqp, base, control, history, output, publisher, queues, task};

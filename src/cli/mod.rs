@@ -18,8 +18,11 @@ pub use choices::Choices;
 pub use common::{Common, QUEUE_TYPES};
 pub use definition::CommandLine;
 pub use reparse::parse_options;
-pub use wq_base::{CONCEALED, disable_process_inspection, positive, without_password};
+pub use wq_base::without_password;
 pub use wq_options::GivenOption;
+
+#[doc(hidden)]
+pub use crate::released::cli::*;
 
 use anyhow::Result;
 use arguments::secrets;

@@ -4,10 +4,9 @@
 mod args;
 
 pub use args::NewTaskArgs;
-pub use wq_sender::{
-    CombinedList, Filter, Filtered, Halt, HaltMode, Link, List, ListRecord, Lookahead,
-    ResultCounts, ValueSource, joblog,
-};
+
+#[doc(hidden)]
+pub use crate::released::new_task::*;
 
 use wq_base::ExitCode;
 use wq_base::output::Report;

@@ -9,6 +9,9 @@ mod interop;
 /// The tutorial's lessons, numbered as in docs/guide/tutorial.md.
 mod lessons;
 
+/// The example on the library's front page.
+mod library;
+
 /// The examples in docs/reference/limits.md.
 mod limits;
 

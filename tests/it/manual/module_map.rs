@@ -23,12 +23,11 @@ fn crate_roots() -> [(String, PathBuf); 5] {
     })
 }
 
-/// The modules in the order of the map.
+/// The modules in the order of the map. A library's private modules are listed without a link.
 fn mapped(root: &str) -> Vec<&str> {
-    let entries = root
-        .lines()
-        .filter_map(|line| line.strip_prefix("//! - [`"));
+    let entries = root.lines().filter_map(|line| line.strip_prefix("//! - "));
     entries
+        .filter_map(|entry| entry.trim_start_matches('[').strip_prefix('`'))
         .filter_map(|entry| entry.split('`').next())
         .collect()
 }
