@@ -1,4 +1,5 @@
-//! The released paths of the library. If one is missing, the tests do not compile.
+//! The paths of the library's earlier releases. If one is missing, the tests do not compile.
+//! `scripts/check/library` checks every path, and the shapes of the items too.
 
 #![allow(unused_imports, reason = "only the paths are checked")]
 
