@@ -89,7 +89,9 @@ pub mod base {
     }
 }
 
+// Rustdoc ignores `doc(hidden)` on a glob import, so the names for `cli` and `new_task` are hidden here.
 pub(crate) mod cli {
+    #[doc(hidden)]
     pub use wq_base::{CONCEALED, disable_process_inspection, positive};
 }
 
@@ -118,11 +120,13 @@ pub mod history {
 }
 
 pub(crate) mod new_task {
+    #[doc(hidden)]
     pub use wq_sender::{
         CombinedList, Filter, Filtered, Halt, HaltMode, Link, List, ListRecord, Lookahead,
         ResultCounts, ValueSource,
     };
 
+    #[doc(hidden)]
     pub mod joblog {
         pub use wq_sender::joblog::{
             JobLog, LogMode, LoggedTasks, Resend, Row, command, format_row, has_content,

@@ -21,7 +21,6 @@ pub use reparse::parse_options;
 pub use wq_base::without_password;
 pub use wq_options::GivenOption;
 
-#[doc(hidden)]
 pub use crate::released::cli::*;
 
 use anyhow::Result;

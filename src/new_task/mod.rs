@@ -5,7 +5,6 @@ mod args;
 
 pub use args::NewTaskArgs;
 
-#[doc(hidden)]
 pub use crate::released::new_task::*;
 
 use wq_base::ExitCode;
