@@ -20,9 +20,12 @@ const MAX_FOR_ROUND_TRIPS: usize = 100;
 /// Fetching the waiting tasks again costs little once the commands have run this many times as long as a fetch.
 const LONG_RUN_RATIO: u32 = 8;
 
-/// A return is slow if it takes this long beyond its round trips and the time of so many commands. Waiting for such a
-/// return leaves the link idle for at most a sixth of the time.
+/// Sending a task's output back counts as slow if it takes longer than the sum of [`SLOW_RETURN`], [`ROUND_TRIPS`] round
+/// trips, and [`SLOW_RETURN_RATIO`] times the run time of a command.
 const SLOW_RETURN: Duration = Duration::from_secs(1);
+
+/// A task whose output returns slowly keeps its slot until the output has been sent, so the network link is idle while
+/// the next command runs. With this ratio of transfer time to run time, the link is idle at most a sixth of the time.
 const SLOW_RETURN_RATIO: u32 = 5;
 
 /// The moving average of some durations.

@@ -198,7 +198,8 @@ impl Worker {
                     held.is_placed = true;
                 }
             }
-            // A stopping worker releases every task that is not placed here, instead of deferring it or waiting.
+            // The arms below publish a deferred copy of the task, or wait for the status of the other workers. A worker
+            // that is shutting down does neither, and returns the task to the queue.
             _ if self.is_stopping() => self.remove_first(stages, Self::release),
             Placement::Peer => self.remove_first(stages, Self::defer),
             Placement::Later(delay) => self.remove_first(stages, |worker, held| {

@@ -232,7 +232,9 @@ impl<'a> Scanner<'a> {
 
     /// Scans the operator and operand that follow the `name` in a parameter expansion, as in `${name:-default}`.
     fn parameter_operation(&mut self, word: &mut Word, name: &[u8], quoting: Quoting) -> Scan {
-        // `word` lists only the values that arrive unchanged, and the operator may change the variable's value.
+        // `word.holes` lists only the placeholders whose values reach the word unchanged. An operator can change the
+        // variable's value, as in `${name%.txt}`, so the variable's placeholders go into a temporary word. The call
+        // still counts the variable as a use of the task's input, if the variable contains that input.
         let mut discarded = Word::default();
         self.variable(&mut discarded, name);
 
