@@ -1,11 +1,12 @@
 //! Misbehaving HTTP clients and their effect on other clients.
 
 use super::ANY_PORT;
-use crate::env::watch::{ask, counts, get, metrics_address};
+use crate::env::watch::{ask, get, metrics_address};
 use crate::env::{self, Admin, Running};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::thread;
+use std::time::{Duration, Instant};
 
 fn served(at: [&str; 2]) -> (Admin, Running, String) {
     let broker = env::shared();
@@ -62,25 +63,62 @@ fn an_endless_request_is_cut_off() {
     worker.stopped().expect(0);
 }
 
+/// Connects, and sends a request that lacks [`REST_OF_REQUEST`].
+fn slow_client(address: &str) -> TcpStream {
+    let mut socket = TcpStream::connect(address).unwrap();
+    socket.set_read_timeout(Some(env::DEADLINE)).unwrap();
+    socket.write_all(b"GET /metrics HT").unwrap();
+    socket
+}
+
+const REST_OF_REQUEST: &[u8] = b"TP/1.0\r\n\r\n";
+
+/// Completes the request of a [`slow_client`]. Returns `false` if the server had already closed the connection.
+fn is_still_served(mut socket: TcpStream) -> bool {
+    let mut response = String::new();
+    let _ = socket.write_all(REST_OF_REQUEST);
+    let _ = socket.read_to_string(&mut response);
+    response.starts_with("HTTP/1.1 200")
+}
+
+#[test]
+fn slow_clients_block_neither_probes_nor_tasks() {
+    let (admin, mut worker, address) = served(ANY_PORT);
+
+    // The server closes a connection after five seconds, which would also end any blocking. A busy machine may take
+    // that long for the probe and the task.
+    env::with_set_up("slow clients that outlast a probe and a task", || {
+        let slow = [(); 4].map(|()| slow_client(&address));
+
+        // The server accepts clients in order, so after the probe it has accepted the slow clients.
+        assert_eq!(get(&address, "/livez").status, 200);
+        admin.publish(&["x"]);
+        worker.event("done");
+
+        slow.into_iter().all(is_still_served).then_some(())
+    });
+    worker.stopped().expect(0);
+}
+
 #[test]
 #[ignore = "slow"]
-fn slow_clients_block_neither_probes_nor_tasks() {
-    let (admin, worker, address) = served(ANY_PORT);
-    // Opens more connections than the server allows, each with an incomplete request.
-    let slow: Vec<TcpStream> = (0..100)
-        .map(|_| {
-            let mut socket = TcpStream::connect(&address).unwrap();
-            socket.write_all(b"GET /metrics HT").unwrap();
-            socket
-        })
-        .collect();
+fn a_full_server_evicts_slow_clients_for_a_probe() {
+    // The server takes 16 clients at a time. Without eviction, the probe would wait for six timeouts of five seconds.
+    const CLIENTS: usize = 100;
+    const WAIT_WITHOUT_EVICTION: Duration = Duration::from_secs(29);
+
+    let (_admin, worker, address) = served(ANY_PORT);
+    let started = Instant::now();
+    let slow = [(); CLIENTS].map(|()| slow_client(&address));
     assert_eq!(get(&address, "/livez").status, 200);
-    env::new_task(env::shared(), &admin.queue, &["x"]).expect(0);
-    let outcome = ",outcome=\"done\"";
-    counts(&address, &admin.queue, "tasks_total", outcome, 1.0);
+    let waited = started.elapsed();
+    assert!(
+        waited < WAIT_WITHOUT_EVICTION,
+        "the probe waited {waited:?}"
+    );
+
     // The server eventually closes every slow connection without a response.
     for mut socket in slow {
-        socket.set_read_timeout(Some(env::DEADLINE)).unwrap();
         let mut byte = [0];
         // The read must end with EOF or a reset, not a timeout.
         let ended = socket.read(&mut byte);
