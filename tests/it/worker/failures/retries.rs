@@ -1,7 +1,7 @@
 //! Commands that fail: retries and dead letters.
 
 use super::{list, run};
-use crate::env::{self, Admin, Broker, Ended, Kind, spawn};
+use crate::env::{self, Admin, Broker, Ended, Kind, Scratch, spawn};
 use serde_json::Value;
 
 const QUICK: [&str; 4] = ["--backoff", "100ms", "--retries", "2"];
@@ -66,12 +66,27 @@ fn an_ok_exit_code_counts_as_zero() {
     let ended = run(broker, &admin.queue, &options, &script).expect(0);
     assert_eq!(ended.bodies("done"), ["0", "1", "3"], "{ended}");
     assert_eq!(ended.bodies("failed"), ["2"], "{ended}");
+}
 
-    admin.publish(&["late"]);
+#[test]
+fn an_ok_exit_code_after_a_timeout_is_a_failure() {
+    let broker = env::shared();
+    let admin = Admin::with_queue(broker, "ok-exit-late", Kind::Plain);
     let options = ["--ok-exit", "1", "--timeout", "200ms", "--retries", "0"];
-    let script = ["sh", "-c", "trap 'exit 1' TERM; sleep 90 & wait"];
-    let ended = run(broker, &admin.queue, &options, &script).expect(0);
+    let trapped = Scratch::file("trapped", "");
+    let script = "trap 'echo > \"$0\"; exit 1' TERM; sleep 90 & wait";
+    let words = ["sh", "-c", script, trapped.as_str()];
+
+    // On a busy machine the timeout may precede the trap. The shell then dies of the signal, and has no exit code.
+    let ended = env::with_set_up("a trap before the timeout", || {
+        admin.publish(&["late"]);
+        let ended = run(broker, &admin.queue, &options, &words).expect(0);
+        (!trapped.read().is_empty()).then_some(ended)
+    });
+
     assert_eq!(ended.bodies("failed"), ["late"], "{ended}");
+    let error = ended.events("failed")[0]["error"].to_string();
+    assert!(error.contains("--timeout"), "{ended}");
 }
 
 fn replay(broker: &Broker, queue: &str, options: &[&str]) -> Ended {
