@@ -223,6 +223,14 @@ impl Admin {
         channel.close().unwrap();
     }
 
+    /// Rejects the first message of `queue`, so that the broker dead-letters it. This ends a delay early.
+    pub fn dead_letter_first(&self, queue: &str) {
+        let channel = self.channel();
+        let got = channel.basic_get(queue, false).unwrap().unwrap();
+        got.reject(&channel, false).unwrap();
+        channel.close().unwrap();
+    }
+
     /// Consumes all messages and returns their bodies.
     pub fn bodies(&self) -> Vec<Vec<u8>> {
         let got = std::iter::from_fn(|| self.get());

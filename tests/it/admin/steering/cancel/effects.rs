@@ -2,7 +2,7 @@
 
 use crate::env::{self, Admin, Broker, Ended, Gate, Scratch};
 use serde_json::Value;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// Sends a task and returns its ID.
 fn sent(broker: &Broker, queue: &str, arguments: &[&str]) -> String {
@@ -34,18 +34,33 @@ fn cancelled_tasks_do_not_run_whether_ready_delayed_or_awaiting_retry() {
     let broker = env::shared();
     let admin = Admin::new(broker, "cancel");
     let queue = &admin.queue;
+    let delay_queue = format!("{queue}.delay.300000");
+
     let failed = sent(broker, queue, &["failed"]);
-    let options = ["--backoff", "700ms"];
+    let options = ["--backoff", "5m"];
     let mut failing = env::worker_with(broker, queue, &options, &env::words(&["false"]));
     failing.event("retried");
     failing.stopped().expect(0);
+
     let first = sent(broker, queue, &["first"]);
-    let late = sent(broker, queue, &["--delay", "701ms", "late"]);
+    let late = sent(broker, queue, &["--delay", "5m", "late"]);
     sent(broker, queue, &["second"]);
+
     worker(broker, queue, &["--cancel", &first, &late, &failed])
         .expect(0)
         .says("recorded the cancellation of 3 task IDs");
+    admin.wait_for_ready_in(&delay_queue, 2);
+
+    // A cancellation's time is in whole seconds. The delays must end at a later time than that.
+    let seconds = || UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let cancelled_at = seconds();
     let mut working = env::worker_with(broker, queue, &[], &env::words(&["true"]));
+    env::wait_for("the next second", || {
+        (seconds() > cancelled_at).then_some(())
+    });
+    admin.dead_letter_first(&delay_queue);
+    admin.dead_letter_first(&delay_queue);
+
     // The delayed tasks may return before or after `second`, so the outcomes have no fixed order.
     let mut outcomes = 0;
     while outcomes < 4 {
@@ -56,9 +71,7 @@ fn cancelled_tasks_do_not_run_whether_ready_delayed_or_awaiting_retry() {
     let ended = working.stopped().expect(0);
     assert_eq!(ended.bodies("done"), ["second"]);
     assert_eq!(ended.events("cancelled").len(), 3);
-    for delay in ["700", "701"] {
-        admin.delete_queue(&format!("{queue}.delay.{delay}"));
-    }
+    admin.delete_queue(&delay_queue);
 }
 
 #[test]
