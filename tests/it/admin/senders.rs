@@ -1,9 +1,12 @@
 //! Senders that stop in mid-list, and senders that `worker wait` feeds.
 
 use super::{new_queue, run, send, start};
-use crate::env::{self, Proxy, Shell};
+use crate::env::{self, Admin, Proxy, Running, Shell};
 use rustix::process::Signal;
+use serde_json::Value;
+use std::collections::BTreeSet;
 use std::io::Write as _;
+use std::time::UNIX_EPOCH;
 
 #[test]
 fn a_list_that_was_cut_short_is_reported_afterwards() {
@@ -241,25 +244,63 @@ fn wait_in_a_pipeline_ends_the_sample_of_any_csv_file() {
     assert_eq!(output.stdout, "task\nwait 0\n".repeat(5), "{output:?}");
 }
 
+/// Waits until the history shows that each of the `senders` has found its pipe silent after this call, or has exited.
+fn wait_for_silence(admin: &Admin, senders: &[Running]) {
+    let now_ms = u64::try_from(UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap();
+    let mut pending: BTreeSet<u64> = senders.iter().map(|sender| sender.id().into()).collect();
+
+    // A sender writes no attempts, so each message is only a header.
+    admin.read_stream_until(&format!("{}.history", admin.queue), |message| {
+        let header: Value = serde_json::from_slice(message).unwrap();
+        if header["batch"]["drained_ms"].as_u64() > Some(now_ms) || header["last"] == true {
+            pending.remove(&header["pid"].as_u64().unwrap());
+        }
+        pending.is_empty()
+    });
+}
+
 #[test]
 fn a_pause_after_the_title_of_a_csv_file_changes_no_task() {
-    let mut shell = Shell::new();
-    let script = r#"
-        send() {
-            { printf "$1"; sleep 3; printf 'a;b\n1;2\n'; } | new_task --quiet --history --csv - $2 &
-        }
-        send 'Report of 2026\n\n'
-        send 'Sales report\nfirst quarter\n'
-        send '# export\n# host: x\n'
-        send 'one\ntwo\n' '--csv-header 3'
-        # This header is in doubt, so nothing is sent.
-        send 'Report\n2026\n'
-        wait
-        worker --quiet --exit-when-empty -- sh -c 'echo "$(cat)" >> log'
-        cat log; worker delete --yes >&2"#;
-    let output = shell.run(script);
-    let row = "{\"a\":\"1\",\"b\":\"2\"}\n";
-    assert_eq!(output.stdout, row.repeat(4), "{output:?}");
+    // The history must exist before the test reads it.
+    let admin = new_queue("csv-pause");
+    send(&admin, "--history first");
+    admin.get().unwrap();
+
+    let cases = [
+        ("Report of 2026\n\n", "", 0),
+        ("Sales report\nfirst quarter\n", "", 0),
+        ("# export\n# host: x\n", "", 0),
+        ("one\ntwo\n", "--csv-header 3", 0),
+        // This header is in doubt, so nothing is sent.
+        ("Report\n2026\n", "", 74),
+    ];
+
+    let mut senders = Vec::new();
+    let mut pipes = Vec::new();
+    for (title, options, _) in cases {
+        let mut arguments = vec!["--history", "--csv", "-"];
+        arguments.extend(options.split_whitespace());
+        let mut sender = env::piped(env::shared(), &admin.queue, &arguments);
+        let mut pipe = sender.stdin();
+        pipe.write_all(title.as_bytes()).unwrap();
+        senders.push(sender);
+        pipes.push(pipe);
+    }
+
+    wait_for_silence(&admin, &senders);
+    for mut pipe in pipes {
+        pipe.write_all(b"a;b\n1;2\n").unwrap();
+    }
+    for (sender, (_, _, exit_code)) in senders.into_iter().zip(cases) {
+        sender.ended().expect(exit_code);
+    }
+
+    let bodies = admin.bodies();
+    let rows: Vec<_> = bodies
+        .iter()
+        .map(|body| String::from_utf8_lossy(body))
+        .collect();
+    assert_eq!(rows, [r#"{"a":"1","b":"2"}"#; 4]);
 }
 
 #[test]

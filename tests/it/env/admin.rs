@@ -2,11 +2,12 @@
 
 use super::{Broker, unique, wait_for, wait_until};
 use amiquip::{
-    AmqpProperties, AmqpValue, Channel, Confirm, Connection, FieldTable, Publish,
-    QueueDeclareOptions, QueueDeleteOptions,
+    AmqpProperties, AmqpValue, Channel, Confirm, Connection, ConsumerMessage, ConsumerOptions,
+    FieldTable, Publish, QueueDeclareOptions, QueueDeleteOptions,
 };
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
 
 /// The kind of queue to declare before a test.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -229,6 +230,27 @@ impl Admin {
         let got = channel.basic_get(queue, false).unwrap().unwrap();
         got.reject(&channel, false).unwrap();
         channel.close().unwrap();
+    }
+
+    /// Passes the body of each message in `stream` to `is_last`, and waits for more until that returns `true`.
+    pub fn read_stream_until(&self, stream: &str, mut is_last: impl FnMut(&[u8]) -> bool) {
+        let offset = AmqpValue::LongString("first".to_owned());
+        let options = ConsumerOptions {
+            arguments: FieldTable::from([("x-stream-offset".to_owned(), offset)]),
+            ..ConsumerOptions::default()
+        };
+        let channel = self.channel();
+        channel.qos(0, 100, false).unwrap();
+        let consumer = channel.basic_consume(stream, options).unwrap();
+
+        let deadline = Instant::now() + super::DEADLINE;
+        loop {
+            match consumer.receiver().recv_deadline(deadline) {
+                Ok(ConsumerMessage::Delivery(message)) if is_last(&message.body) => return,
+                Ok(ConsumerMessage::Delivery(message)) => consumer.ack(message).unwrap(),
+                other => panic!("no further message in {stream}: {other:?}"),
+            }
+        }
     }
 
     /// Consumes all messages and returns their bodies.
