@@ -17,7 +17,8 @@ jobs:
           - rabbitmq:4.0-management
           - rabbitmq:4-management
     runs-on: ubuntu-latest
-    timeout-minutes: 30
+    # On two cores the tests take half an hour, after the installation of packages and a build from scratch.
+    timeout-minutes: 90
     services:
       rabbitmq:
         image: ${{ matrix.image }}
@@ -39,7 +40,7 @@ jobs:
   lint:
     name: formatting, lints, documentation
     runs-on: ubuntu-latest
-    timeout-minutes: 20
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -65,7 +66,7 @@ jobs:
     name: build with Rust 1.85, which is Debian 13's cargo
     runs-on: ubuntu-latest
     container: debian:13
-    timeout-minutes: 20
+    timeout-minutes: 40
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -79,7 +80,7 @@ jobs:
   macos:
     name: build and smoke test on macOS
     runs-on: macos-latest
-    timeout-minutes: 30
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:

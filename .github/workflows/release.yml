@@ -26,7 +26,8 @@ jobs:
   supply-chain:
     name: licences, sources, bans, advisories
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    # Most of the time goes into compiling cargo-deny and cargo-cyclonedx.
+    timeout-minutes: 45
     permissions:
       contents: read
     steps:
