@@ -74,7 +74,7 @@ jobs:
       - run: scripts/setup build
       - run: cargo --version | grep -F ' 1.85.'
       - run: cargo build --locked --all-targets
-      - run: cargo test --locked --lib --bins
+      - run: cargo test --locked --workspace --lib --bins
 
   # This job has never run. scripts/check/macos shows on Linux that the code compiles.
   macos:
@@ -86,7 +86,7 @@ jobs:
         with:
           persist-credentials: false
       - run: cargo build --locked --all-targets
-      - run: cargo test --locked --lib --bins
+      - run: cargo test --locked --workspace --lib --bins
       # macOS has bash 3.2, which must be able to parse every script.
       - run: grep -rlx '#!/usr/bin/env bash' scripts .ci | xargs -n 1 /bin/bash -n
       - run: scripts/setup broker
