@@ -24,8 +24,8 @@ const LONG_RUN_RATIO: u32 = 8;
 /// trips, and [`SLOW_RETURN_RATIO`] times the run time of a command.
 const SLOW_RETURN: Duration = Duration::from_secs(1);
 
-/// A task whose output returns slowly keeps its slot until the output has been sent, so the network link is idle while
-/// the next command runs. With this ratio of transfer time to run time, the link is idle at most a sixth of the time.
+/// If other hosts share the work, a task keeps its slot while its output is sent back slowly. The network link is then
+/// idle while the next command runs. This ratio of transfer time to run time limits the idle time to a sixth.
 const SLOW_RETURN_RATIO: u32 = 5;
 
 /// The moving average of some durations.
