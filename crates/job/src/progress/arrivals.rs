@@ -239,7 +239,7 @@ impl MissingFiles {
 }
 
 pub(super) fn local_directory(job: &Job) -> PathBuf {
-    let workdir = job.record.work().local_workdir();
+    let workdir = job.record.work().local_workdir().ok().flatten();
     job.record
         .list_directory()
         .join(workdir.unwrap_or_default())

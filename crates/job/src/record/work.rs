@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::env;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::fmt::Display;
 use std::path::{self, Path, PathBuf};
+use std::str::FromStr as _;
 use wq_options::GivenOption;
 use wq_options::name::{Name, is_among};
 use wq_options::scope::{Scope, within};
@@ -40,29 +42,34 @@ impl Work {
     }
 
     /// Returns the directory that `--workdir` means on this machine. Over ssh, a relative name starts at the home
-    /// directory. Returns `None` without that option, and for options with which no worker would start.
-    pub fn local_workdir(&self) -> Option<PathBuf> {
-        let text = Name::Workdir.value(&self.options)?.to_str()?;
-        let workdir = PathBuf::from(parse_workdir(text).ok()?);
+    /// directory. Fails with a usage error.
+    pub fn local_workdir(&self) -> Result<Option<PathBuf>, String> {
+        let names_this_machine = self.names_this_machine()?;
+        let Some(value) = Name::Workdir.value(&self.options) else {
+            return Ok(None);
+        };
         if !self.has_hosts() {
-            return None;
+            return Err("--workdir needs -S".to_owned());
         }
 
-        let mut has_local_host = false;
-        for option in self
-            .options
-            .iter()
-            .filter(|option| Name::Sshlogin.matches(option))
-        {
-            let HostList(hosts) = option.value().to_str()?.parse().ok()?;
-            has_local_host |= hosts.iter().any(Host::is_local);
-        }
-        if has_local_host || workdir == Path::new(".") {
-            return Some(workdir);
+        let workdir = PathBuf::from(parse_value(Name::Workdir, value, parse_workdir)?);
+        if names_this_machine || workdir == Path::new(".") {
+            return Ok(Some(workdir));
         }
 
         let home = env::var_os("HOME").unwrap_or_default();
-        Some(Path::new(&home).join(workdir))
+        Ok(Some(Path::new(&home).join(workdir)))
+    }
+
+    /// Whether `-S` has the host `:`. Fails with a usage error.
+    fn names_this_machine(&self) -> Result<bool, String> {
+        let mut hosts = Vec::new();
+        for option in &self.options {
+            if Name::Sshlogin.matches(option) {
+                hosts.extend(parse_value(Name::Sshlogin, option.value(), HostList::from_str)?.0);
+            }
+        }
+        Ok(hosts.iter().any(Host::is_local))
     }
 
     /// Fails with a usage error if files are to travel, but there are no hosts.
@@ -140,6 +147,19 @@ impl Work {
     }
 }
 
+/// Parses the stored `value` of the option `name`. Fails with a usage error.
+fn parse_value<T, E: Display>(
+    name: Name,
+    value: &OsStr,
+    parse: fn(&str) -> Result<T, E>,
+) -> Result<T, String> {
+    let name = name.as_str();
+    let text = value
+        .to_str()
+        .ok_or_else(|| format!("the job's --{name} is not UTF-8"))?;
+    parse(text).map_err(|why| format!("the job's --{name} is invalid: {why}"))
+}
+
 /// Returns the exported functions that `line` names, directly or through other functions. Each name maps to the
 /// function's environment variable and its body.
 pub fn functions_in(line: OsString) -> BTreeMap<String, (String, OsString)> {
@@ -166,7 +186,7 @@ pub fn functions_in(line: OsString) -> BTreeMap<String, (String, OsString)> {
 mod tests {
     use super::*;
 
-    fn local_workdir(options: &[&str]) -> Option<PathBuf> {
+    fn local_workdir(options: &[&str]) -> Result<Option<PathBuf>, String> {
         let options = options
             .iter()
             .map(|word| GivenOption::from_word(word.into()));
@@ -193,10 +213,17 @@ mod tests {
         ] {
             assert_eq!(
                 local_workdir(&[hosts, workdir]),
-                Some(expected),
+                Ok(Some(expected)),
                 "{hosts} {workdir}"
             );
         }
-        assert_eq!(local_workdir(&["--sshlogin=node1"]), None);
+        assert_eq!(local_workdir(&["--sshlogin=node1"]), Ok(None));
+    }
+
+    #[test]
+    fn no_workdir_is_guessed_from_invalid_options() {
+        assert!(local_workdir(&["--sshlogin=x/node1", "--workdir=data"]).is_err());
+        assert!(local_workdir(&["--sshlogin=node1", "--workdir=..."]).is_err());
+        assert!(local_workdir(&["--workdir=data"]).is_err());
     }
 }

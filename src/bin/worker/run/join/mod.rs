@@ -228,7 +228,9 @@ fn local_options(
     client: &BrokerClient,
     name: &QueueName,
 ) -> Result<CallOptions, Fault> {
-    let job_workdir = work.local_workdir();
+    let job_workdir = work
+        .local_workdir()
+        .map_err(|text| Fault::new(Kind::Config, text))?;
 
     // Drop the job's hosts, and the options that are meant for those hosts.
     work.options
