@@ -1,7 +1,7 @@
 //! Stops a subcommand at its first write to stdout, so that a test can act in the middle of it.
 
 use crate::env::{self, Admin};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Write as _};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Stdio};
@@ -29,9 +29,8 @@ impl Stalled {
     pub fn release(mut self) -> (Option<i32>, String) {
         self.stdout.set_read_timeout(Some(env::DEADLINE)).unwrap();
         io::copy(&mut self.stdout, &mut io::sink()).unwrap();
-        let mut stderr = String::new();
-        let mut pipe = self.child.stderr.take().unwrap();
-        pipe.read_to_string(&mut stderr).unwrap();
+        let lines = env::messages_of(&mut self.child);
+        let stderr = lines.map(|line| line + "\n").collect();
         (self.child.wait().unwrap().code(), stderr)
     }
 }

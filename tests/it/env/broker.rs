@@ -2,7 +2,7 @@
 
 use super::instance::{Instance, Settings, broker_script, describe, end_tests, last_line};
 use super::launch::output_of;
-use super::{HeavyTest, Scratch, root};
+use super::{HeavyTest, Scratch, evidence, root};
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::process::Output;
@@ -53,6 +53,8 @@ impl Broker {
             let [conf, advanced] = [conf, advanced].map(|text| Scratch::file("settings", text));
             start(&["--conf", conf.as_str(), "--advanced", advanced.as_str()])
         });
+        evidence::note_name(&instance.name);
+
         Self::of(instance, Reuse::InTurn(settings))
     }
 
@@ -305,7 +307,10 @@ impl Drop for Broker {
 }
 
 fn start(options: &[&str]) -> Arc<Instance> {
-    Instance::start(options).unwrap_or_else(|output| panic!("no private broker: {output}"))
+    let instance =
+        Instance::start(options).unwrap_or_else(|output| panic!("no private broker: {output}"));
+    evidence::note_name(&instance.name);
+    instance
 }
 
 /// `text` as an Erlang binary, which needs no escaping.

@@ -13,12 +13,18 @@ pub(super) struct Lines {
 }
 
 impl Lines {
-    pub(super) fn read(stream: impl Read + Send + 'static) -> Self {
+    /// Calls `on_line` for each line as it arrives.
+    pub(super) fn read(
+        stream: impl Read + Send + 'static,
+        mut on_line: impl FnMut(&[u8]) + Send + 'static,
+    ) -> Self {
         let (sender, receiver) = unbounded();
         thread::spawn(move || {
             let mut stream = BufReader::new(stream);
             let mut line = Vec::new();
             while matches!(stream.read_until(b'\n', &mut line), Ok(count) if count > 0) {
+                on_line(&line);
+
                 // The line is passed on as it is, because converting a huge line could outlast the wait in `rest`.
                 if sender.send(std::mem::take(&mut line)).is_err() {
                     return;

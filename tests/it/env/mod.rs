@@ -6,6 +6,7 @@ pub mod broker;
 mod cleanup;
 mod commands;
 mod ended;
+mod evidence;
 pub mod fake;
 mod gate;
 mod http;
@@ -36,7 +37,7 @@ pub use ended::Ended;
 pub use gate::Gate;
 pub use http::Http;
 pub use instance::{broker_script, require_rabbitmq};
-pub use launch::launch;
+pub use launch::{launch, launch_reporting_stderr, messages_of};
 pub use load::{HeavyTest, with_own_cpu_share, with_set_up};
 pub use long_way::LatencyProxy;
 pub use proxy::Proxy;
@@ -64,7 +65,10 @@ pub const DEADLINE: Duration = Duration::from_secs(60);
 pub fn unique(what: &str) -> String {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
-    format!("it-{what}-{}-{number}", std::process::id())
+    let name = format!("it-{what}-{}-{number}", std::process::id());
+
+    evidence::note_name(&name);
+    name
 }
 
 /// The numbers from 1 to `count`, one per line.

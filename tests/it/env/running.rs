@@ -2,6 +2,7 @@
 
 use super::DEADLINE;
 use super::ended::Ended;
+use super::evidence;
 use super::lines::Lines;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -19,9 +20,9 @@ pub fn spawn(mut command: Command) -> Running {
     let stderr = child.stderr.take().unwrap();
     Running {
         line,
+        stdout: Lines::read(stdout, |_| {}),
+        stderr: Lines::read(stderr, evidence::stderr_reporter(child.id())),
         child,
-        stdout: Lines::read(stdout),
-        stderr: Lines::read(stderr),
         ended: false,
         signalled: Cell::new(false),
     }
@@ -153,6 +154,8 @@ impl Running {
             }
         };
         self.ended = true;
+        evidence::report(&format!("[{}] {status}", self.child.id()));
+
         Ended {
             line: std::mem::take(&mut self.line),
             status,
@@ -180,9 +183,18 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        if !self.ended {
-            let _ = self.child.kill();
-            let _ = self.child.wait();
+        if self.ended {
+            return;
+        }
+
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+
+        if thread::panicking() {
+            // This waits for the last lines, which would otherwise be reported after the test has ended.
+            self.stderr.rest();
+            let title = format!("the stdout of [{}]", self.child.id());
+            evidence::show_text(&title, &self.stdout.rest());
         }
     }
 }

@@ -1,6 +1,6 @@
 //! A bash session with both commands on `PATH`, for testing transcripts and the manual's examples.
 
-use super::{Admin, Cleanup, Running, shared, spawn};
+use super::{Admin, Cleanup, Running, evidence, shared, spawn};
 use std::io::Write as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -16,6 +16,9 @@ pub struct Shell {
     bash: Running,
     stdin: ChildStdin,
     directory: TempDir,
+    /// Has a numbered file with the stderr of each script. Background jobs keep writing to the file of their script.
+    stderr_files: TempDir,
+    scripts_run: u32,
     admin: Admin,
 }
 
@@ -54,27 +57,39 @@ impl Shell {
         let mut bash = spawn(command);
         let stdin = bash.stdin();
 
+        let stderr_files = TempDir::new().unwrap();
+        evidence::note_directory(stderr_files.path());
+
         let kill_group = format!("kill -9 -{}", bash.id());
         Self {
             _kill_jobs: Cleanup::new(Command::new("sh").args(["-c", &kill_group])),
             bash,
             stdin,
             directory,
+            stderr_files,
+            scripts_run: 0,
             admin,
         }
     }
 
     /// Runs `script` and waits for it. Variables and background jobs persist between calls.
     pub fn run(&mut self, script: &str) -> ShellOutput {
+        self.scripts_run += 1;
+        let name = format!("stderr-{:03}", self.scripts_run);
+        let stderr_file = self.stderr_files.path().join(&name);
+        evidence::report(&format!("[{}, {name}] $ {script}", self.bash.id()));
+
+        let redirections = format!("</dev/null 2>'{}'", stderr_file.display());
         let report = format!("echo \"{SEPARATOR}$?\"");
-        writeln!(self.stdin, "{{ {script}\n}} </dev/null 2>.stderr; {report}").unwrap();
+        writeln!(self.stdin, "{{ {script}\n}} {redirections}; {report}").unwrap();
+
         let mut stdout = String::new();
         loop {
             let line = self.bash.line();
             if let Some((unterminated, code)) = line.split_once(SEPARATOR) {
                 return ShellOutput {
                     stdout: stdout + unterminated,
-                    stderr: self.read(".stderr"),
+                    stderr: read_text(&stderr_file),
                     code: code.parse().unwrap(),
                 };
             }
@@ -85,9 +100,7 @@ impl Shell {
 
     /// Reads a file in the shell's directory, replacing bytes that are not UTF-8.
     pub fn read(&self, name: &str) -> String {
-        let content = std::fs::read(self.directory.path().join(name));
-        let content = content.unwrap_or_else(|error| panic!("{name}: {error}"));
-        String::from_utf8_lossy(&content).into_owned()
+        read_text(&self.directory.path().join(name))
     }
 
     /// Deletes the queues of the jobs that `worker run` has created in this shell.
@@ -99,4 +112,10 @@ impl Shell {
     pub fn admin(&self) -> &Admin {
         &self.admin
     }
+}
+
+fn read_text(path: &Path) -> String {
+    let content = std::fs::read(path);
+    let content = content.unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+    String::from_utf8_lossy(&content).into_owned()
 }

@@ -1,7 +1,7 @@
 //! Runs a command in a pseudo-terminal and reads the screen.
 
-use super::DEADLINE;
 use super::launch::open_terminal;
+use super::{DEADLINE, evidence};
 use portable_pty::{Child, CommandBuilder, MasterPty, PtySize};
 use std::ffi::OsString;
 use std::fs;
@@ -16,10 +16,22 @@ use vt100::Parser;
 /// An emulated terminal with a running command.
 pub struct Terminal {
     parser: Arc<Mutex<Parser>>,
+    _last_screen: LastScreen,
     master: Box<dyn MasterPty + Send>,
     keys: Box<dyn Write + Send>,
     child: Box<dyn Child + Send + Sync>,
     reader: JoinHandle<()>,
+}
+
+/// Reports the screen when it is dropped. The screen has the stderr of the terminal's processes.
+struct LastScreen(Arc<Mutex<Parser>>);
+
+impl Drop for LastScreen {
+    fn drop(&mut self) {
+        if !self.0.is_poisoned() {
+            evidence::show_text("the last screen of a terminal", &text(&self.0));
+        }
+    }
 }
 
 impl Terminal {
@@ -37,6 +49,7 @@ impl Terminal {
             }
         });
         Self {
+            _last_screen: LastScreen(Arc::clone(&parser)),
             parser,
             keys: master.take_writer().unwrap(),
             master,
@@ -114,6 +127,7 @@ pub fn in_terminal(
     let folder: Option<OsString> = command.get_current_dir().map(Into::into);
     builder.cwd(folder.unwrap_or_else(|| super::root().into()));
     let child = pair.slave.spawn_command(builder).unwrap();
+    evidence::note_process(child.process_id().unwrap(), command);
     (pair.master, child)
 }
 

@@ -204,7 +204,7 @@ fn memory_stays_bounded_with_a_slow_reader() {
     let file = Scratch::file("list", env::numbered(400));
     let mut command = env::on("new_task", &broker.url, &admin.queue);
     command.args(["-f", file.as_str(), "--wait"]);
-    let mut waiting = env::launch(command.stdout(Stdio::piped()));
+    let mut waiting = env::launch_reporting_stderr(command.stdout(Stdio::piped()));
     admin.wait_for_ready(400);
     let script = format!("head -c {BYTES} /dev/zero");
     let words = ["sh", "-c", &script].map(str::to_owned);

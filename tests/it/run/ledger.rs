@@ -3,7 +3,6 @@ use crate::env::{self, Admin, Terminal};
 use amiquip::AmqpProperties;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
-use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -98,8 +97,8 @@ fn the_output_for_a_closed_terminal_comes_with_the_resume() {
 fn the_output_for_a_closed_pipe_comes_with_the_resume() {
     everywhere(|user, options| {
         let mut command = user.script(&format!("-j 1 {options}"), "::: slow a b");
-        command.stdout(Stdio::piped()).stderr(Stdio::null());
-        let mut run = env::launch(&mut command);
+        command.stdout(Stdio::piped());
+        let mut run = env::launch_reporting_stderr(&mut command);
         drop(run.stdout.take());
         user.write("go", "");
         let status = env::wait_for("the exit", || run.try_wait().unwrap());
@@ -133,7 +132,8 @@ fn a_full_output_file_is_completed_by_the_line_to_copy() {
             .open(user.path("my out"))
             .unwrap(),
     );
-    assert!(command.stderr(Stdio::null()).status().unwrap().success());
+    let status = env::launch_reporting_stderr(&mut command).wait();
+    assert!(status.unwrap().success());
     let written = fs::read_to_string(user.path("my out")).unwrap();
     assert_eq!(
         (&written[4076..], &*user.ran()),
@@ -286,8 +286,8 @@ fn a_success_whose_output_was_lost_does_not_count() {
     let user = User::new();
     let mut command = user.command("run --pass-url --retries 0 sh -c");
     command.args(["[ ! -e fail ] && head -c 1000000 /dev/zero", ":::", "a"]);
-    command.stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut blocked = env::launch(&mut command);
+    command.stdout(Stdio::piped());
+    let mut blocked = env::launch_reporting_stderr(&mut command);
     let name = env::wait_for("the job", || {
         Some(user.jobs().pop()?["name"].as_str()?.to_owned())
     });
@@ -317,9 +317,9 @@ fn a_failure_after_a_closed_pipe_costs_no_other_output() {
     user.wait_until_ran("a b");
     drop(run.stdout.take());
     kill_process(Pid::from_child(&run), Signal::INT).unwrap();
-    let mut messages = BufReader::new(run.stderr.take().unwrap()).lines();
+    let mut messages = env::messages_of(&mut run);
     for (text, gate) in [("stopping", "gob"), ("failed", "goa")] {
-        assert!(messages.any(|line| line.unwrap().contains(text)));
+        assert!(messages.any(|line| line.contains(text)));
         user.write(gate, "");
     }
     run.wait().unwrap();

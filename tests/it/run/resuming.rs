@@ -2,7 +2,7 @@ use super::{User, outputs};
 use crate::env::{self, Admin};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::Write as _;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -245,8 +245,8 @@ fn output_that_ctrl_c_has_cut_off_comes_with_the_resume() {
                 user.wait_until_ran("slow");
                 drop(run.stdout.take());
                 kill_process(Pid::from_child(&run), Signal::INT).unwrap();
-                let mut messages = BufReader::new(run.stderr.take().unwrap()).lines();
-                assert!(messages.any(|line| line.unwrap().contains("stopping")));
+                let mut messages = env::messages_of(&mut run);
+                assert!(messages.any(|line| line.contains("stopping")));
                 user.write("go", "");
                 let status = env::wait_for("the exit", || run.try_wait().unwrap());
                 assert_eq!(status.code(), Some(75), "{options}");

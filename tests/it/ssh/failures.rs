@@ -233,8 +233,8 @@ fn a_closed_stdout_stops_all_hosts() {
         return;
     };
     let mut command = hosts.command("-S a -- true");
-    command.stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut launcher = env::launch(&mut command);
+    command.stdout(Stdio::piped());
+    let mut launcher = env::launch_reporting_stderr(&mut command);
     drop(launcher.stdout.take());
     let status = env::wait_for("the exit", || launcher.try_wait().unwrap());
     assert_eq!(status.code(), Some(74));

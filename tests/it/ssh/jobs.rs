@@ -178,8 +178,8 @@ fn few_tasks_finish_ahead_of_a_slow_reader() {
     // Without ssh, all buffers are our own. Each task prints 50 KB.
     let mut command = hosts.command("-S : -j 2 --quiet --exit-when-empty -- sh -c");
     command.arg("echo >> started; head -c 50000 /dev/zero; echo");
-    command.stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut launcher = env::launch(&mut command);
+    command.stdout(Stdio::piped());
+    let mut launcher = env::launch_reporting_stderr(&mut command);
     let mut printed = 0;
     for line in BufReader::new(launcher.stdout.take().unwrap()).split(b'\n') {
         assert_eq!(line.unwrap().len(), 50_000);

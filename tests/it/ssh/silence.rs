@@ -268,8 +268,8 @@ fn the_tasks_of_a_launcher_that_fails_are_requeued_after_their_commands_end() {
     let script = stubborn.replace("sleep 0.05", "[ -e print ] && echo; sleep 0.05");
     let mut command = hosts.command("-S a --kill-after 2s -- sh -c");
     command.args([&script, "sh", "{}"]);
-    command.stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut launcher = env::launch(&mut command);
+    command.stdout(Stdio::piped());
+    let mut launcher = env::launch_reporting_stderr(&mut command);
     hosts.wait_for_file("a");
     let mut other = hosts.launch("--log-format json", TICKING);
     other.event("waiting");
@@ -302,8 +302,8 @@ fn no_task_is_acknowledged_before_its_output_is_printed() {
     hosts.send(&["1", "2"]);
     let mut command = hosts.command("-S a -j 2 -- sh -c");
     command.args(["head -c 200000 /dev/zero; echo; touch $0", "{}"]);
-    command.stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut launcher = env::launch(&mut command);
+    command.stdout(Stdio::piped());
+    let mut launcher = env::launch_reporting_stderr(&mut command);
     hosts.wait_for_file("1");
     hosts.wait_for_file("2");
     // Nobody reads the output, so the worker cannot answer. This returns long after both tasks have ended.

@@ -123,7 +123,7 @@ fn serve(client: TcpStream, sshd: &str, [to_host, to_user]: [Arc<Direction>; 2])
     let mut command = Command::new("sh");
     command.args(["-c", &format!("exec {sshd}")]);
     command.stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut server = env::launch(&mut command);
+    let mut server = env::launch_reporting_stderr(&mut command);
     let stdin = server.stdin.take().unwrap();
     let stdout = server.stdout.take().unwrap();
 
