@@ -53,3 +53,6 @@ mod existing_queues;
 
 /// A worker as a guest among an application's queues and exchanges.
 mod application;
+
+/// Reading a stream that gets its first record at the same moment.
+mod streams;

@@ -13,9 +13,9 @@ const STREAM_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The number of times that the broker must report 0 messages, without delivering any, before a RabbitMQ stream counts
 /// as empty. Polling is needed because AMQP does not signal the end of a stream, and one report is not enough because
-/// the count can lag by seconds.
-const EMPTY_CHECKS: u32 = 5;
-const EMPTY_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// the count can lag by seconds. After as many reports of messages, the consumer counts as having missed them.
+const SILENT_CHECKS: u32 = 5;
+const SILENT_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The number of messages that are read first when a RabbitMQ stream is searched backwards from its end. Each further
 /// step reads `WINDOW_GROWTH` times as many messages as the step before.
@@ -188,48 +188,76 @@ pub fn read_recent(
     Ok(())
 }
 
+/// What a consumer that has subscribed at the last chunk of a stream receives first.
+#[derive(Clone, Copy)]
+enum FirstDelivery {
+    /// The message at this offset.
+    At(u64),
+    /// Nothing, and the broker reports that the stream is empty.
+    Empty,
+    /// Nothing, although the broker reports that the stream has messages.
+    Missed,
+}
+
 /// Returns the offset of the last message in the stream `name`, or `None` if the stream is empty.
 fn end_offset(
     connection: &Connection,
     channel: &Channel,
     name: &str,
 ) -> Result<Option<u64>, Fault> {
-    let mut consumer = channel.consume_stream(connection, name, "last")?;
-    let first_offset = await_first_offset(&mut consumer, channel, name)?;
+    let deadline = Instant::now() + STREAM_TIMEOUT;
+    loop {
+        let mut consumer = channel.consume_stream(connection, name, "last")?;
+        let first = await_first_delivery(&mut consumer, channel, name, deadline)?;
 
-    // The first delivery need not be the stream's last message, because the consumer started at the last chunk, which
-    // may hold several messages. The broker delivers the whole chunk before it confirms a cancel, so cancelling the
-    // consumer returns the remaining messages.
-    let rest = consumer.cancel()?;
-    Ok(rest.last().and_then(offset).or(first_offset))
+        // The first delivery need not be the stream's last message, because the consumer started at the last chunk,
+        // which may hold several messages. The broker delivers the whole chunk before it confirms a cancel, so
+        // cancelling the consumer returns the remaining messages.
+        let rest = consumer.cancel()?;
+        if let Some(last_offset) = rest.last().and_then(offset) {
+            return Ok(Some(last_offset));
+        }
+
+        match first {
+            FirstDelivery::At(first_offset) => return Ok(Some(first_offset)),
+            FirstDelivery::Empty => return Ok(None),
+            // If RabbitMQ finds no last chunk, it starts the consumer after whatever the stream holds a moment later.
+            // The consumer thus misses a first message that is written in between. Another consumer receives it.
+            FirstDelivery::Missed => {}
+        }
+    }
 }
 
-/// Waits for the first delivery to `consumer`, and returns its offset. Returns `None` once the broker has reported
-/// `EMPTY_CHECKS` times that the stream `name` is empty.
-fn await_first_offset(
+/// Waits for the first delivery to `consumer`, or until the broker has reported `SILENT_CHECKS` times that the stream
+/// `name` is empty, or as often that it has messages. Fails at `deadline`.
+fn await_first_delivery(
     consumer: &mut Consuming<'_>,
     channel: &Channel,
     name: &str,
-) -> Result<Option<u64>, Fault> {
-    let started = Instant::now();
+    deadline: Instant,
+) -> Result<FirstDelivery, Fault> {
     let mut empty_checks = 0;
-    while empty_checks < EMPTY_CHECKS {
-        if started.elapsed() > STREAM_TIMEOUT {
-            return Err(timed_out());
+    let mut filled_checks = 0;
+    while Instant::now() <= deadline {
+        let delivery = receive_and_ack(consumer, &never::<()>(), SILENT_CHECK_INTERVAL)?;
+        if let Some(first_offset) = delivery.as_ref().and_then(offset) {
+            return Ok(FirstDelivery::At(first_offset));
         }
 
-        let Some(delivery) = receive_and_ack(consumer, &never::<()>(), EMPTY_CHECK_INTERVAL)?
-        else {
-            if channel.inspect(name)?.ready == 0 {
-                empty_checks += 1;
-            }
-            continue;
-        };
-        if let Some(first_offset) = offset(&delivery) {
-            return Ok(Some(first_offset));
+        if channel.inspect(name)?.ready == 0 {
+            empty_checks += 1;
+        } else {
+            filled_checks += 1;
+        }
+
+        if empty_checks == SILENT_CHECKS {
+            return Ok(FirstDelivery::Empty);
+        }
+        if filled_checks == SILENT_CHECKS {
+            return Ok(FirstDelivery::Missed);
         }
     }
-    Ok(None)
+    Err(timed_out())
 }
 
 /// Receives and acknowledges a message without waiting. Returns `None` if no message has arrived.
