@@ -89,6 +89,11 @@ impl Running {
         self.child.id()
     }
 
+    /// Whether the process has exited.
+    pub fn has_exited(&mut self) -> bool {
+        self.child.try_wait().unwrap().is_some()
+    }
+
     /// Takes the piped stdin. Dropping it sends EOF.
     pub fn stdin(&mut self) -> ChildStdin {
         self.child.stdin.take().unwrap()

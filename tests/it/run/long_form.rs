@@ -1,5 +1,5 @@
 use super::{User, outputs};
-use crate::env::{self, Admin, Ended, Terminal};
+use crate::env::{self, Admin, Ended, Running, Terminal};
 use rustix::process::Signal;
 use std::fs;
 
@@ -146,14 +146,20 @@ fn no_line_of_a_group_runs_twice() {
 #[test]
 fn a_job_runs_once_at_a_time() {
     let user = User::new();
-    let runs = [(); 3].map(|()| user.start("--resume", "slow"));
+    let mut runs = [(); 3].map(|()| user.start("--resume", "slow"));
     user.wait_until_ran("slow");
+
+    // While one of the other two runs is still starting, a further call gets another message.
+    env::wait_for("two runs to give way", || {
+        let exited = runs.iter_mut().map(Running::has_exited);
+        (exited.filter(|has_exited| *has_exited).count() == 2).then_some(())
+    });
     user.again("", "slow other").expect(75).says("is running");
+
     user.write("go", "");
-    for run in runs {
-        let ended = run.ended();
-        assert!(matches!(ended.status.code(), Some(0 | 75)), "{ended}");
-    }
+    let mut codes = runs.map(|run| run.ended().status.code());
+    codes.sort_unstable();
+    assert_eq!(codes, [0, 75, 75].map(Some));
     assert_eq!((user.jobs().len(), &*user.ran()), (1, "slow"));
 }
 
