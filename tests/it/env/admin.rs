@@ -99,6 +99,25 @@ impl Admin {
         self.channel().queue_declare(queue, options).unwrap();
     }
 
+    /// Binds the test's queue to `exchange`.
+    pub fn bind(&self, exchange: &str, key: &str) {
+        let channel = self.channel();
+        let bound = channel.queue_bind(&self.queue, exchange, key, FieldTable::new());
+        bound.unwrap();
+    }
+
+    /// Publishes a message to `exchange`, and waits for its confirm.
+    pub fn publish_through(&self, exchange: &str, key: &str, body: &str) {
+        let channel = self.channel();
+        channel.enable_publisher_confirms().unwrap();
+        let confirms = channel.listen_for_publisher_confirms().unwrap();
+
+        let publish = Publish::new(body.as_bytes(), key);
+        channel.basic_publish(exchange, publish).unwrap();
+        let confirm = confirms.recv_timeout(super::DEADLINE).unwrap();
+        assert!(matches!(confirm, Confirm::Ack(_)), "{confirm:?}");
+    }
+
     /// The broker's count of ready and unacknowledged tasks.
     pub fn unsettled(&self, broker: &Broker) -> u32 {
         broker.messages(&self.queue)

@@ -1,10 +1,9 @@
 //! Single sentences of the reference that no test of their feature holds.
 
-use crate::env::{self, Admin, Broker, Scratch, Tls, words};
+use crate::env::{self, Admin, Broker, Scratch, Tls};
 use crate::run::User;
 use rustix::process::Signal;
 use std::fs;
-use std::time::{Duration, Instant};
 
 /// watching.md
 #[test]
@@ -139,26 +138,4 @@ fn the_urls_of_a_cluster_may_mix_schemes() {
     }
 
     admin.wait_for_ready(2);
-}
-
-/// commands.md. Only the highest rate is checked, because a busy machine can lower any rate.
-#[test]
-fn workers_with_different_rates_do_not_exceed_the_highest() {
-    let admin = Admin::new(env::shared(), "rates");
-    let _workers = ["4/s", "5/s"].map(|rate| {
-        let options = ["--rate", rate];
-        env::worker_with(env::shared(), &admin.queue, &options, &words(&["true"]))
-    });
-    let list = Scratch::file("list", env::numbered(12));
-
-    let start = Instant::now();
-    env::new_task(
-        env::shared(),
-        &admin.queue,
-        &["--wait", "-f", list.as_str()],
-    )
-    .expect(0);
-
-    // Twelve starts have eleven intervals, of which one may be short.
-    assert!(start.elapsed() >= Duration::from_secs(2));
 }

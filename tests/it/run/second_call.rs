@@ -148,26 +148,26 @@ failed done
     );
 }
 
-/// A busy machine can only add round trips, so the best of several tries counts.
 #[test]
 #[ignore = "real time"]
 fn older_jobs_are_completed_together() {
-    let is_quick = |each_way_ms| {
-        let proxy = LatencyProxy::to(env::shared(), Duration::from_millis(each_way_ms));
-        let mut shell = Shell::new();
-        shell.run(&format!("AMQP_URL={}{FUNCTIONS}", proxy.url));
-        shell.run("for _ in 1 2 3 4 5; do copy a & done; wait; touch a b");
+    let proxy = LatencyProxy::to(env::shared(), Duration::from_millis(20));
+    let mut shell = Shell::new();
+    shell.run(&format!("AMQP_URL={}{FUNCTIONS}", proxy.url));
+    shell.run("for _ in 1 2 3 4 5; do copy a & done; wait; touch a b");
 
-        let [usual, completing] = ["copy b", "copy a"].map(|line| {
-            let before = proxy.round_trips();
-            shell.run(line);
-            proxy.round_trips() - before
-        });
-        replay(&mut shell, "$ states\ndone done done done done done done");
-        shell.delete_jobs();
-        completing < usual + 60
-    };
-    assert!([20, 50, 50].into_iter().any(is_quick));
+    let [usual, completing] = ["copy b", "copy a"].map(|line| {
+        let before = proxy.round_trips();
+        shell.run(line);
+        proxy.round_trips() - before
+    });
+
+    replay(&mut shell, "$ states\ndone done done done done done done");
+    assert!(
+        completing < usual + 60,
+        "{completing} round trips, and usually {usual}"
+    );
+    shell.delete_jobs();
 }
 
 #[test]

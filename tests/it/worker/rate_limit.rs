@@ -1,6 +1,6 @@
 //! `--rate`. The tests check only lower bounds on time, which hold however slow the machine is.
 
-use crate::env::{self, Admin, Running, sh, words, worker_with};
+use crate::env::{self, Admin, Running, Scratch, sh, words, worker_with};
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 
@@ -8,31 +8,49 @@ fn worker(admin: &Admin, options: &[&str], command: &[String]) -> Running {
     worker_with(env::shared(), &admin.queue, options, command)
 }
 
+/// A command that appends a line to `starts`, and then runs `script`.
+fn logging_to(starts: &Scratch, script: &str) -> Vec<String> {
+    sh(&format!("echo >> '{}'; {script}", starts.as_str()))
+}
+
+/// Publishes this many tasks, and checks that the first twelve starts keep to five per second. The workers are already
+/// waiting, and no program needs to start or end, so nearly all of the time goes to the rate.
+fn expect_five_starts_per_second(admin: &Admin, tasks: usize, starts: &Scratch) {
+    let published = Instant::now();
+    admin.publish(&vec!["task"; tasks]);
+    env::wait_for("twelve starts", || {
+        (starts.read().len() >= 12).then_some(())
+    });
+
+    // Twelve starts have eleven intervals, of which one may be short.
+    let elapsed = published.elapsed();
+    assert!(elapsed >= Duration::from_secs(2), "{elapsed:?}");
+}
+
 #[test]
 fn workers_share_the_rate_and_retries_count() {
     let admin = Admin::new(env::shared(), "rate");
-    let options = [
-        "--rate",
-        "5/s",
-        "-j",
-        "4",
-        "--on-failure",
-        "requeue",
-        "--circuit-breaker",
-        "off",
-    ];
-    let second_attempt = sh("test $TASK_ATTEMPT = 2");
+    let starts = Scratch::file("starts", "");
+    let options: Vec<_> = "--rate 5/s -j 4 --on-failure requeue --circuit-breaker off"
+        .split(' ')
+        .collect();
+    let second_attempt = logging_to(&starts, "test $TASK_ATTEMPT = 2");
     let _workers = [(); 3].map(|()| worker(&admin, &options, &second_attempt));
-    let start = Instant::now();
-    env::send_and_wait(
-        env::shared(),
-        &admin.queue,
-        &["--each", "a", "b", "c", "d", "e", "f"],
-    )
-    .ended()
-    .expect(0);
-    // Twelve starts have eleven intervals, of which one may be short.
-    assert!(start.elapsed() >= Duration::from_secs(2));
+
+    expect_five_starts_per_second(&admin, 6, &starts);
+    admin.wait_for_unsettled(env::shared(), 0);
+    assert_eq!(admin.ready_in(&format!("{}.dead", admin.queue)), 0);
+}
+
+/// Only the highest rate is checked, because a busy machine can lower any rate.
+#[test]
+fn workers_with_different_rates_do_not_exceed_the_highest() {
+    let admin = Admin::new(env::shared(), "rates");
+    let starts = Scratch::file("starts", "");
+    let command = logging_to(&starts, "true");
+    let _workers = ["4/s", "5/s"].map(|rate| worker(&admin, &["--rate", rate], &command));
+
+    expect_five_starts_per_second(&admin, 12, &starts);
 }
 
 #[test]

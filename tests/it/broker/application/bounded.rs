@@ -56,6 +56,7 @@ $ app queue $Q x-max-length=2 x-overflow=reject-publish-dlx x-dead-letter-exchan
 $ worker --max-tasks 8 -- sleep 0.1 > /dev/null & worker dead replay && wait $! && app holds $Q.dead 0
 $ new_task --confirm-timeout 3s --each a b c 2>&1 | grep -c 'copy.*--max-backlog 1 --backlog-timeout 1h'
 1
+[exit 75]
 ");
 }
 

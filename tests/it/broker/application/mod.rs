@@ -4,6 +4,9 @@
 /// Queues with a length limit.
 mod bounded;
 
+/// The main path, which needs no Python.
+mod main_path;
+
 /// Deleted queues, and exchanges with a reserved name.
 mod ownership;
 
@@ -12,11 +15,13 @@ mod routing;
 
 use crate::env::{self, Shell, replay};
 
-/// Returns a shell with the queue `$Q`, the command `app` for the application, and `await TEXT FILE`.
+/// Returns a shell with the queue `$Q`, the command `app` for the application, and `await TEXT FILE`. A pipeline fails
+/// if any of its commands does.
 fn shell() -> Shell {
     let mut shell = Shell::new();
     shell.run(&format!(
-        r#"Q=$TASK_QUEUE ROOT='{}'
+        r#"set -o pipefail
+        Q=$TASK_QUEUE ROOT='{}'
         app() {{ "$ROOT/target/venv/bin/python3" -W ignore "$ROOT/tests/interop/pika/application.py" "$@"; }}
         await() {{ until grep -qs -- "$1" "$2"; do sleep 0.02; done; }}"#,
         env::root().display()
@@ -67,11 +72,16 @@ $ worker delete --yes -q $Q-b
 $ worker run -q $Q true ::: a 2> said
 [exit 73]
 $ grep 'is in use' said && ! grep -E 'delete|discard' said
-$ { new_task --exchange events x; worker --routing-key=a; } 2>&1 | tee said; ! grep -e --each said
+$ new_task --exchange events x 2>&1 | tee said
 …tip: …application-queue.md)
+[exit 2]
+$ worker --routing-key=a 2>&1 | tee -a said
 …tip: …application-queue.md)
-$ new_task --url $AMQP_URL/%2f/messages x 2>&1 | cat
+[exit 2]
+$ ! grep -e --each said
+$ new_task --url $AMQP_URL/%2f/messages x 2>&1
 …drop the last part…
+[exit 78]
 ",
     );
 }
