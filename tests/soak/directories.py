@@ -2,27 +2,42 @@
 
 Rule 12: a call with exit code 0 and no warning has skipped only what had succeeded in this directory, and has
 repeated nothing that had finished. A warning excuses the files that its call has skipped, because it comes only once.
+
+Some calls end with TERM to all their processes. limits.md promises that no input then counts as done if its handler
+exits with 143, or if the run has noticed the signal in time. Otherwise an input whose handler has run may count as
+done, and the rule excuses that input alone.
 """
 
 import contextlib
 import os
+import shutil
 import signal
 import subprocess
 import time
+from enum import Enum
 from pathlib import Path
 
 from broker import BIN
 from runs import STUCK, Run
 
-# Each version of a file has a content of its own. The handler pretends that the work is done. Very rarely it is
-# faster than the worker's own signal, and rule 12 then finds a skipped input. limits.md states that limit.
+# Each version of a file has a content of its own. The handler exits at once, with the code in a file.
 SCRIPT = """
-trap 'exit 0' TERM
-cat "$1" >> "$0/started"
-sleep 0.05
-cat "$1" >> "$0/finished"
+read version < "$1"; read code < "$0/handler"
+trap 'echo $version >> "$0/cut"; exit $code' TERM
+echo $version >> "$0/started"
+while sleep 0.05; [ -e "$0/hold" ]; do :; done
+echo $version >> "$0/finished"
 """
 CALLS = 12
+WATCHDOG = "wq-watchdog"
+
+
+class Stop(Enum):
+    """How TERM reaches the processes of a call."""
+
+    NOTICED = "the commands get it once the run has noticed it, and exit with 0"
+    HONEST = "all get it at once, and the commands exit with 143"
+    RACING = "all get it at once, and the commands exit with 0"
 
 
 def family(pid):
@@ -32,6 +47,26 @@ def family(pid):
         with contextlib.suppress(OSError):
             members += [member for child in children.read_text().split() for member in family(int(child))]
     return members
+
+
+def terminate(pids: list[int]) -> None:
+    for pid in pids:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGTERM)
+
+
+def status_of(pid: int) -> dict[str, str]:
+    """The fields of the process's status, or none if the process is gone."""
+    with contextlib.suppress(OSError):
+        fields = (line.partition(":") for line in Path(f"/proc/{pid}/status").read_text().splitlines())
+        return {name: value.strip() for name, _, value in fields}
+    return {}
+
+
+def watchdogs(pids: list[int], threads: str) -> list[int]:
+    """Finds the watchdogs with this many threads. The second thread waits for a signal, reports it, and ends."""
+    statuses = {pid: status_of(pid) for pid in pids}
+    return [pid for pid in pids if (statuses[pid].get("Name"), statuses[pid].get("Threads")) == (WATCHDOG, threads)]
 
 
 class CallsInDirectories(Run):
@@ -70,34 +105,61 @@ class CallsInDirectories(Run):
 
     def run_by_hand(self):
         before = len(self.lines("finished"))
-        code, errors = self.session([], [self.random.choice(self.names())], is_signalled=False)
+        code, errors = self.session([], [self.random.choice(self.names())], stop=None)
         if code or len(self.lines("finished")) != before + 1:
             self.wrong(f"a single input has not run once, with exit code {code}: {errors}")
         self.finished.update(self.lines("finished")[before:])
 
-    def session(self, options, inputs, is_signalled):
+    def session(self, options, inputs, stop):
         """Returns the exit code and stderr."""
-        directory = self.link if self.random.random() < 0.8 else self.directory
-        words = ["run", *self.options, "--quiet", "-j", "2", *options, "sh", "-c", SCRIPT, self.folder, ":::", *inputs]
-        starts, environment = len(self.lines("started")), self.environment | {"PWD": str(directory)}
-        with (self.folder / "errors").open("w+") as errors:
-            process = subprocess.Popen([BIN / "worker", *words], cwd=directory, env=environment, stderr=errors)
-            deadline = time.monotonic() + STUCK
-            while process.poll() is None and time.monotonic() < deadline:
-                if is_signalled and len(self.lines("started")) > starts:
-                    is_signalled = False
-                    for pid in family(process.pid):
-                        with contextlib.suppress(ProcessLookupError):
-                            os.kill(pid, signal.SIGTERM)
-                time.sleep(0.005)
-            process.kill()
-            errors.seek(0)
-            return process.wait(), errors.read()
+        (self.folder / "handler").write_text("143\n" if stop is Stop.HONEST else "0\n")
+        if stop is Stop.NOTICED:
+            (self.folder / "hold").touch()
 
-    def call_and_check(self, is_signalled):
+        directory = self.link if self.random.random() < 0.8 else self.directory
+        words = ["run", *self.options, "-j", "2", *options, "sh", "-c", SCRIPT, self.folder, ":::", *inputs]
+        starts, environment = len(self.lines("started")), self.environment | {"PWD": str(directory)}
+        with (self.folder / "errors").open("a") as errors:
+            print(f"$ {' '.join(options + inputs)}: {stop}", file=errors, flush=True)
+            before = len(self.lines("errors"))
+            process = subprocess.Popen([BIN / "worker", *words], cwd=directory, env=environment, stderr=errors)
+
+        deadline = time.monotonic() + STUCK
+        while process.poll() is None and time.monotonic() < deadline:
+            if stop and len(self.lines("started")) > starts:
+                self.stop_all(process.pid, stop, before)
+                stop = None
+            time.sleep(0.005)
+
+        process.kill()
+        (self.folder / "hold").unlink(missing_ok=True)
+        return process.wait(), "\n".join(self.lines("errors")[before:])
+
+    def stop_all(self, run, stop, earlier_errors):
+        self.figures.update({f"stops_{stop.name.lower()}": 1})
+        if stop is not Stop.NOTICED:
+            return terminate(family(run))
+
+        def is_noticed():
+            is_stopping = any("stopping" in line for line in self.lines("errors")[earlier_errors:])
+            return is_stopping and watchdogs(family(run), threads="1")
+
+        self.soak.holds_within(STUCK, lambda: watchdogs(family(run), threads="2"))
+        first = [run, *watchdogs(family(run), threads="2")]
+        terminate(first)
+        if not self.soak.holds_within(STUCK, is_noticed):
+            self.wrong("the run or its watchdog has not noticed TERM")
+
+        terminate([pid for pid in family(run) if pid not in first])
+        (self.folder / "hold").unlink()
+
+    def call_and_check(self, stop):
         listed = {(self.directory / name).read_text().strip() for name in self.names()}
-        starts, ends = len(self.lines("started")), len(self.lines("finished"))
-        code, errors = self.session(["--resume"], self.names(), is_signalled)
+        starts, ends, cuts = (len(self.lines(name)) for name in ("started", "finished", "cut"))
+        code, errors = self.session(["--resume"], self.names(), stop)
+        if stop is Stop.RACING:
+            self.excused.update(self.lines("cut")[cuts:])
+
         started, succeeded = set(self.lines("started")[starts:]), set(self.lines("finished"))
         if "whose file is new or has changed" in errors:
             self.excused |= listed - started
@@ -107,7 +169,7 @@ class CallsInDirectories(Run):
             if repeated := started & self.finished:
                 self.wrong(f"these versions were repeated without a warning: {sorted(repeated)[:3]}")
             self.figures.update(silent_calls=1)
-        elif code and not is_signalled:
+        elif code and not stop:
             self.wrong(f"it has ended with {code}: {errors[-600:]}")
         # After a signal, even a command that has reached its end may count as cut short.
         self.finished -= started
@@ -118,7 +180,8 @@ class CallsInDirectories(Run):
         self.relink()
         changes = [self.add_files, self.remove_file, self.replace_file, self.run_by_hand, self.relink]
         for _ in range(CALLS):
-            self.call_and_check(is_signalled=self.random.random() < 0.25)
+            [stop] = self.random.choices([None, *Stop], [7, 1, 1, 1])
+            self.call_and_check(stop)
             if self.is_wrong:
                 return self.figures
             # A file that changes within the same tick of the kernel's clock keeps its modification time.
@@ -128,4 +191,5 @@ class CallsInDirectories(Run):
         subprocess.run(
             [BIN / "worker", "jobs", "--delete-older-than", "0", "--yes"], env=self.environment, capture_output=True
         )
+        shutil.rmtree(self.folder)
         return self.figures
