@@ -62,7 +62,10 @@ class Soak:
         self.folder = ROOT / f"target/soak/{self.seed}-{int(time.time())}-{os.getpid()}"
         self.folder.mkdir(parents=True)
         self.say(f"seed {self.seed}; logs: {self.folder}")
-        self.site = Site(3 if options.cluster else 1, self.folder)
+        self.site = None
+
+    def set_up(self, nodes):
+        self.site = Site(nodes, self.folder)
         records.cap_some_histories(self.site)
         hosts.set_up(self.folder / "ssh")
 
@@ -161,16 +164,21 @@ class Soak:
             total.update(figures)
         print(json.dumps({"seed": self.seed, **total, "faults": happened}))
 
+    def stop(self):
+        self.ended.set()
+        for job in list(self.jobs):
+            job.drained.set()
+        for worker in self.workers():
+            if worker.process:
+                worker.process.kill()
+        if self.site:
+            self.site.stop()
+
     def conclude(self):
-        """Removes the logs, or else prints what they say about the failure. The broker must still exist."""
+        """Removes the logs, or else prints what they say about the failure."""
         if not self.wrongs:
             return shutil.rmtree(self.folder)
-        broker = ROOT / "target/brokers" / self.site.name
-        evidence.print_jobs(self.folder, self.wrongs)
-        evidence.print_broker(broker)
-        print("--- what was wrong", *self.wrongs, sep="\n", flush=True)
-        ignored = shutil.ignore_patterns("data", "home")
-        shutil.copytree(broker, self.folder / "broker", ignore=ignored, dirs_exist_ok=True)
+        evidence.print_all(self.folder, list(self.wrongs))
         sys.exit(f"soak: {len(self.wrongs)} things were wrong; seed {self.seed}, logs in {self.folder}")
 
 
@@ -183,9 +191,10 @@ parser.add_argument("--unequal-hosts", action="store_true")
 parser.add_argument("--applications", action="store_true")
 parser.add_argument("--sabotage", action="store_true")
 arguments = parser.parse_args()
-signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+signal.signal(signal.SIGTERM, lambda *_: sys.exit("it has got TERM"))
 soak = Soak(arguments)
 try:
+    soak.set_up(3 if arguments.cluster else 1)
     if arguments.cluster:
         soak.run(trouble.acts, plan.cluster_job, lanes=1)
     elif arguments.unequal_hosts:
@@ -201,16 +210,11 @@ try:
         minutes = math.ceil(arguments.minutes)
         make_trouble = trouble.at_random(arguments.minutes)
         soak.run(make_trouble, plan.short_job, LANES, BAD_HOST_JOBS * minutes, POWER_CUTS * minutes)
-except Exception:
+except (Exception, SystemExit):  # TERM comes from a time limit of CI, and the logs then show what was stuck
     soak.wrong(f"the soak has given up: {traceback.format_exc()}")
-    soak.conclude()
-else:
-    soak.conclude()
 finally:
-    soak.ended.set()
-    for job in list(soak.jobs):
-        job.drained.set()
-    for worker in soak.workers():
-        if worker.process:
-            worker.process.kill()
-    soak.site.broker("stop")
+    try:
+        soak.stop()
+    except Exception:
+        soak.wrong(f"the soak cannot clean up: {traceback.format_exc()}")
+soak.conclude()

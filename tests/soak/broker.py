@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import json
 import os
+import shutil
 import subprocess
 import threading
 from pathlib import Path
@@ -91,7 +92,7 @@ class Site:
     """A private broker of one node, or of three."""
 
     def __init__(self, nodes, folder, purpose="soak"):
-        self.name = f"{purpose}-{os.getpid()}"
+        self.name, self.folder = f"{purpose}-{os.getpid()}", folder
         (folder / "advanced").write_text(HAND_OVER)
         options = ["--advanced", folder / "advanced"]
         if nodes == 3:
@@ -118,6 +119,14 @@ class Site:
         if done.returncode:
             raise RuntimeError(f"scripts/broker {verb} --name {name} {words}: {done.stdout}{done.stderr}")
         return done.stdout
+
+    def stop(self):
+        """Stops the broker and deletes its data. Its logs stay in the soak's folder."""
+        source, copy = ROOT / "target/brokers" / self.name, self.folder / "brokers" / self.name
+        try:
+            shutil.copytree(source, copy, ignore=shutil.ignore_patterns("data", "home"))
+        finally:
+            self.broker("stop")
 
     def ctl(self, *words, node=None):
         return self.broker("ctl", "-q", *words, node=node)

@@ -221,4 +221,4 @@ def run_until_ended(soak):
             if number % 2 == 0:
                 soak.figures.append(CallsInDirectories(soak, site, number).run())
     finally:
-        site.broker("stop")
+        site.stop()

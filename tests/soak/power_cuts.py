@@ -11,6 +11,7 @@ import shutil
 import subprocess
 import tempfile
 from collections import Counter
+from contextlib import suppress
 from pathlib import Path
 
 from broker import BIN, ENVIRONMENT, ROOT
@@ -73,6 +74,13 @@ class JobWithPowerCuts:
 
     def wrong(self, text):
         self.soak.wrong(f"{self.name}: {text}")
+
+        # The job's own folder is about to be deleted, together with the disk image.
+        kept = self.soak.folder / self.name
+        kept.mkdir(exist_ok=True)
+        for name in ("sizes", "started", "results/out", "results/log"):
+            with suppress(FileNotFoundError):
+                shutil.copy(self.folder / name, kept)
 
     def boot(self, script):
         line = [MACHINE, self.folder, self.prelude + script]
