@@ -32,10 +32,18 @@ jobs:
           persist-credentials: false
       - run: scripts/broker start
       # Only steps know the service's container.
-      - run: scripts/test --all --no-lint
+      - run: .ci/run default-tier other-tiers smoke
         env:
           BROKER_CONTAINER: ${{ job.services.rabbitmq.id }}
-      - run: BIN_DIR=target/debug scripts/smoke
+
+  parts:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [installation, newest-broker, cluster-soak, soak, containers]
+    uses: ./.github/workflows/part.yml # zizmor: ignore[self-repository] actionlint knows only this form
+    with:
+      part: ${{ matrix.part }}
 
   lint:
     name: formatting, lints, documentation
@@ -50,7 +58,7 @@ jobs:
           toolchain=$(cat .ci/lint-toolchain)
           rustup toolchain install "$toolchain" --profile minimal --component clippy,rustfmt
           echo "RUSTUP_TOOLCHAIN=$toolchain" >> "$GITHUB_ENV"
-      - run: scripts/lint
+      - run: .ci/run lint
 
   supply-chain:
     name: licences, sources, bans, advisories
