@@ -10,6 +10,7 @@ done, and the rule excuses that input alone.
 
 import contextlib
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -157,8 +158,13 @@ class CallsInDirectories(Run):
         listed = {(self.directory / name).read_text().strip() for name in self.names()}
         starts, ends, cuts = (len(self.lines(name)) for name in ("started", "finished", "cut"))
         code, errors = self.session(["--resume"], self.names(), stop)
-        if stop is Stop.RACING:
-            self.excused.update(self.lines("cut")[cuts:])
+        doubtful = self.lines("cut")[cuts:] if stop is Stop.RACING else []
+        self.excused.update(doubtful)
+
+        # No warning excuses this.
+        done = sum(int(count) for count in re.findall(r"(?m)^job \S+: (\d+) done\b(?! earlier)", errors))
+        if done > len({*self.lines("finished")[ends:], *doubtful}):
+            self.wrong(f"an input that was cut short counts as done ({stop}): {errors[-600:]}")
 
         started, succeeded = set(self.lines("started")[starts:]), set(self.lines("finished"))
         if "whose file is new or has changed" in errors:
