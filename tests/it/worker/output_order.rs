@@ -20,6 +20,16 @@ fn output_lines(options: &[&str], script: &str) -> Vec<String> {
     ended.stdout.lines().map(str::to_owned).collect()
 }
 
+/// If the worker relays both streams of a command, it reads them from two pipes, which do not show what came first.
+fn put_stdout_first(lines: &mut [String]) {
+    for second in 1..lines.len() {
+        let task = lines[second].strip_prefix("out ");
+        if task.is_some() && lines[second - 1].strip_prefix("err ") == task {
+            lines.swap(second - 1, second);
+        }
+    }
+}
+
 #[test]
 fn command_output_and_status_lines_stay_in_order() {
     for (options, has_lines) in [
@@ -38,6 +48,9 @@ fn command_output_and_status_lines_stay_in_order() {
         let mut output_lines = output_lines(options, BOTH);
         let others = [" [*] Waiting for", "stopped: ", "{"];
         output_lines.retain(|line| !others.iter().any(|prefix| line.starts_with(prefix)));
+        if has_lines {
+            put_stdout_first(&mut output_lines);
+        }
         assert_eq!(output_lines, expected, "{options:?}");
     }
 }
