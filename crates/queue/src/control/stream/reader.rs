@@ -205,9 +205,11 @@ fn end_offset(
     channel: &Channel,
     name: &str,
 ) -> Result<Option<u64>, Fault> {
+    let subscribe = || channel.consume_stream(connection, name, "last");
+    let mut consumer = subscribe()?;
     let deadline = Instant::now() + STREAM_TIMEOUT;
+
     loop {
-        let mut consumer = channel.consume_stream(connection, name, "last")?;
         let first = await_first_delivery(&mut consumer, channel, name, deadline)?;
 
         // The first delivery need not be the stream's last message, because the consumer started at the last chunk,
@@ -223,7 +225,7 @@ fn end_offset(
             FirstDelivery::Empty => return Ok(None),
             // If RabbitMQ finds no last chunk, it starts the consumer after whatever the stream holds a moment later.
             // The consumer thus misses a first message that is written in between. Another consumer receives it.
-            FirstDelivery::Missed => {}
+            FirstDelivery::Missed => consumer = subscribe()?,
         }
     }
 }
