@@ -2,8 +2,8 @@
 
 use super::{Broker, unique, wait_for, wait_until};
 use amiquip::{
-    AmqpProperties, AmqpValue, Channel, Confirm, Connection, ConsumerMessage, ConsumerOptions,
-    FieldTable, Publish, QueueDeclareOptions, QueueDeleteOptions,
+    AmqpProperties, AmqpValue, Channel, Confirm, Connection, Consumer, ConsumerMessage,
+    ConsumerOptions, FieldTable, Publish, QueueDeclareOptions, QueueDeleteOptions,
 };
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -265,11 +265,12 @@ impl Admin {
         let deadline = Instant::now() + super::DEADLINE;
         loop {
             match consumer.receiver().recv_deadline(deadline) {
-                Ok(ConsumerMessage::Delivery(message)) if is_last(&message.body) => return,
+                Ok(ConsumerMessage::Delivery(message)) if is_last(&message.body) => break,
                 Ok(ConsumerMessage::Delivery(message)) => consumer.ack(message).unwrap(),
                 other => panic!("no further message in {stream}: {other:?}"),
             }
         }
+        cancel(&consumer);
     }
 
     /// Consumes all messages and returns their bodies.
@@ -336,6 +337,13 @@ impl Drop for Admin {
             let _ = channel.exchange_delete(format!("{}.control", self.queue), false);
         }
     }
+}
+
+/// Cancels `consumer`, and waits for its end. Merely dropping it races with amiquip's I/O thread, which then ends the
+/// connection.
+fn cancel(consumer: &Consumer<'_>) {
+    consumer.cancel().unwrap();
+    while consumer.receiver().recv_timeout(super::DEADLINE).is_ok() {}
 }
 
 /// The headers that are strings.
