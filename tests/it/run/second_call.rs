@@ -148,10 +148,11 @@ failed done
     );
 }
 
+/// Completing the five jobs takes about 16 further round trips. The long distance keeps a busy machine from adding many.
 #[test]
 #[ignore = "real time"]
 fn older_jobs_are_completed_together() {
-    let proxy = LatencyProxy::to(env::shared(), Duration::from_millis(20));
+    let proxy = LatencyProxy::to(env::shared(), Duration::from_millis(50));
     let mut shell = Shell::new();
     shell.run(&format!("AMQP_URL={}{FUNCTIONS}", proxy.url));
     shell.run("for _ in 1 2 3 4 5; do copy a & done; wait; touch a b");

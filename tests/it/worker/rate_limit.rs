@@ -35,11 +35,12 @@ fn workers_share_the_rate_and_retries_count() {
         .split(' ')
         .collect();
     let second_attempt = logging_to(&starts, "test $TASK_ATTEMPT = 2");
-    let _workers = [(); 3].map(|()| worker(&admin, &options, &second_attempt));
+    let workers = [(); 3].map(|()| worker(&admin, &options, &second_attempt));
 
     expect_five_starts_per_second(&admin, 6, &starts);
-    admin.wait_for_unsettled(env::shared(), 0);
-    assert_eq!(admin.ready_in(&format!("{}.dead", admin.queue)), 0);
+
+    let done = workers.map(|worker| worker.stopped().expect(0).events("done").len());
+    assert_eq!(done.iter().sum::<usize>(), 6);
 }
 
 /// Only the highest rate is checked, because a busy machine can lower any rate.
