@@ -5,11 +5,13 @@ use std::io::{self, Write as _};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Stdio};
+use std::sync::mpsc::IntoIter;
 
 /// A subcommand whose stdout is full. It is killed on drop.
 pub struct Stalled {
     child: Child,
     stdout: UnixStream,
+    messages: IntoIter<String>,
 }
 
 impl Stalled {
@@ -21,16 +23,19 @@ impl Stalled {
         let mut command = env::on("worker", &env::shared().url, &admin.queue);
         command.args(line.split(' '));
         command.stdout(OwnedFd::from(full)).stderr(Stdio::piped());
-        let child = env::launch(&mut command);
-        Self { child, stdout }
+        let mut child = env::launch(&mut command);
+        Self {
+            messages: env::messages_of(&mut child),
+            child,
+            stdout,
+        }
     }
 
     /// Lets the command finish, and returns its exit code and stderr.
     pub fn release(mut self) -> (Option<i32>, String) {
         self.stdout.set_read_timeout(Some(env::DEADLINE)).unwrap();
         io::copy(&mut self.stdout, &mut io::sink()).unwrap();
-        let lines = env::messages_of(&mut self.child);
-        let stderr = lines.map(|line| line + "\n").collect();
+        let stderr = self.messages.by_ref().map(|line| line + "\n").collect();
         (self.child.wait().unwrap().code(), stderr)
     }
 }

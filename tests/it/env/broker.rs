@@ -37,7 +37,11 @@ pub fn shared() -> &'static Broker {
             Ok(url) if !url.is_empty() => Broker::external(url),
             _ => Instance::start(&[]).map(|instance| Broker::of(instance, Reuse::Never)),
         };
-        broker.unwrap_or_else(|output| end_tests(&format!("the tests have no broker: {output}")))
+        let broker = broker
+            .unwrap_or_else(|output| end_tests(&format!("the tests have no broker: {output}")));
+
+        evidence::note_shared_broker(broker.name());
+        broker
     });
     &SHARED
 }

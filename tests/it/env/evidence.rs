@@ -3,16 +3,17 @@
 //! The test runner keeps what a test and its threads print, and shows it only if the test fails. So processes are
 //! reported as they run, in the order of events. Files and logs are read when the test panics, before its fixtures go.
 
-use super::root;
+use super::{broker_script, root};
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
 use std::panic;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::sync::Once;
-use std::time::SystemTime;
+use std::process::{Command, Stdio};
+use std::sync::{Once, OnceLock};
+use std::thread;
+use std::time::{Duration, Instant, SystemTime};
 
 /// Some tests print megabytes. These limits apply to each process, file and log.
 const MAX_LINES: usize = 200;
@@ -31,6 +32,11 @@ struct Traces {
     /// The values of `XDG_STATE_HOME`. They hold the names of jobs, and the logs of `worker broker`.
     state_directories: BTreeSet<PathBuf>,
 }
+
+/// A frozen broker never writes its log.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
+
+static SHARED_BROKER: OnceLock<Option<String>> = OnceLock::new();
 
 thread_local! {
     static TRACES: RefCell<Traces> = RefCell::default();
@@ -72,18 +78,48 @@ pub(super) fn note_directory(path: &Path) {
     update_traces(|traces| traces.working_directories.extend([path.to_owned()]));
 }
 
-/// Returns a function that reports the lines on the stderr of the process `id`.
-pub(super) fn stderr_reporter(id: u32) -> impl FnMut(&[u8]) + Send {
-    let mut count = 0;
-    move |line| {
-        count += 1;
-        if count <= MAX_LINES {
-            let start = String::from_utf8_lossy(&line[..line.len().min(4 * MAX_WIDTH)]);
-            report(&format!("[{id}] {}", start.trim_end()));
-        } else if count == MAX_LINES + 1 {
-            report(&format!("[{id}] (further lines are not shown)"));
+/// Reports the first lines on a process's stderr as they come, and the last lines when it is dropped.
+pub(super) struct StderrReporter {
+    process: u32,
+    count: usize,
+    last_lines: VecDeque<String>,
+}
+
+impl StderrReporter {
+    pub(super) fn of(process: u32) -> Self {
+        Self {
+            process,
+            count: 0,
+            last_lines: VecDeque::new(),
         }
     }
+
+    pub(super) fn add(&mut self, line: &[u8]) {
+        let start = String::from_utf8_lossy(&line[..line.len().min(MAX_WIDTH)]);
+        let text = format!("[{}] {}", self.process, start.trim_end());
+
+        self.count += 1;
+        if self.count <= MAX_LINES {
+            return report(&text);
+        }
+
+        if self.last_lines.len() == MAX_LINES {
+            self.last_lines.pop_front();
+        }
+        self.last_lines.push_back(text);
+    }
+}
+
+impl Drop for StderrReporter {
+    fn drop(&mut self) {
+        let title = format!("the last of {} lines of [{}]", self.count, self.process);
+        show_text(&title, &self.last_lines.make_contiguous().join("\n"));
+    }
+}
+
+/// Remembers the name of the broker that the tests share. `None` stands for the broker in `AMQP_URL`.
+pub(super) fn note_shared_broker(name: Option<&str>) {
+    SHARED_BROKER.get_or_init(|| name.map(str::to_owned));
 }
 
 fn update_traces(update: impl FnOnce(&mut Traces)) {
@@ -118,6 +154,9 @@ impl Traces {
             self.names.extend(jobs.map(|job| file_name(&job)));
         }
 
+        if let Some(name) = SHARED_BROKER.get() {
+            flush_log(name.as_deref());
+        }
         for broker in entries(&root().join("target/brokers")) {
             self.show_broker(&broker);
         }
@@ -126,6 +165,10 @@ impl Traces {
     /// Shows the log lines that name one of the test's queues, or all lines if the broker is the test's own.
     fn show_broker(&self, broker: &Path) {
         let is_own = self.names.contains(&file_name(broker));
+        if is_own {
+            flush_log(Some(&file_name(broker)));
+        }
+
         let has_own_name = |line: &str| self.names.iter().any(|name| has_name(line, name));
         let is_wanted = |line: &String| (is_own || has_own_name(line)) && !is_routine(line);
 
@@ -138,6 +181,24 @@ impl Traces {
             );
         }
     }
+}
+
+/// Makes a broker write the lines that it has buffered, which are those of the last two seconds.
+fn flush_log(broker: Option<&str>) {
+    const FLUSH: &str = "[catch Module:filesync(Id) || #{id := Id, module := Module} <- logger:get_handler_config()].";
+
+    let mut command = broker_script(broker);
+    command.args(["ctl", "eval", FLUSH]).stdin(Stdio::null());
+    let Ok(mut flush) = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn() else {
+        return;
+    };
+
+    let deadline = Instant::now() + FLUSH_TIMEOUT;
+    while matches!(flush.try_wait(), Ok(None)) && Instant::now() < deadline {
+        thread::sleep(Duration::from_millis(10));
+    }
+    let _ = flush.kill();
+    let _ = flush.wait();
 }
 
 /// Most commands probe for a dozen delay queues and indexes, and the broker logs each that is missing.
@@ -217,7 +278,11 @@ fn a_failed_test_shows_stderr_files_and_log_lines() {
         shell.run("worker run -q $TASK_QUEUE-job --retries 0 false ::: a 2> log; worker delete --yes -q $TASK_QUEUE-job");
 
         let mut command = Command::new("sh");
-        command.args(["-c", "echo the $0 >&2; echo; exec sleep 600", "clue"]);
+        command.args([
+            "-c",
+            "seq 1000 >&2; echo the $0 >&2; echo; exec sleep 600",
+            "clue",
+        ]);
         let mut unfinished = super::spawn(command);
         unfinished.line();
         panic!("as planned");
@@ -225,8 +290,9 @@ fn a_failed_test_shows_stderr_files_and_log_lines() {
 
     let broker = super::shared();
     let mut test = Command::new(std::env::current_exe().unwrap());
-    test.args(["--exact", std::thread::current().name().unwrap()]);
+    test.args(["--exact", thread::current().name().unwrap()]);
     test.env(MUST_FAIL, "yes").env("AMQP_URL", &broker.url);
+    test.envs(broker.name().map(|name| ("BROKER_NAME", name)));
     test.env_remove("RUST_TEST_NOCAPTURE");
 
     let shown = super::spawn(test).ended().expect(101).stdout;

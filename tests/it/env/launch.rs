@@ -4,11 +4,11 @@
 //! terminal open, and the terminal's test waits for that process. If that process is a broker, the test never ends.
 
 use super::cleanup::run_marker;
-use super::evidence;
+use super::evidence::{self, StderrReporter};
 use portable_pty::{PtyPair, PtySize, native_pty_system};
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::RwLock;
+use std::sync::{RwLock, mpsc};
 use std::thread;
 
 /// Locked for writing while a descriptor may be inherited.
@@ -29,20 +29,23 @@ pub fn launch(command: &mut Command) -> Child {
 /// Like [`launch`], for a test that has no use for the process's stderr unless it fails.
 pub fn launch_reporting_stderr(command: &mut Command) -> Child {
     let mut child = launch(command.stderr(Stdio::piped()));
-    let messages = messages_of(&mut child);
-    thread::spawn(move || messages.for_each(drop));
+    drop(messages_of(&mut child));
     child
 }
 
-/// Takes the piped stderr of `child`, and returns its lines. A test that fails shows those that it has read.
-pub fn messages_of(child: &mut Child) -> impl Iterator<Item = String> + use<> {
+/// Takes the piped stderr of `child`, and returns its lines. All of them are reported, even if the test reads no more.
+pub fn messages_of(child: &mut Child) -> mpsc::IntoIter<String> {
     let stderr = BufReader::new(child.stderr.take().unwrap());
-    let mut report = evidence::stderr_reporter(child.id());
+    let mut reporter = StderrReporter::of(child.id());
+    let (sender, receiver) = mpsc::channel();
 
-    stderr.split(b'\n').map_while(Result::ok).map(move |line| {
-        report(&line);
-        String::from_utf8_lossy(&line).into_owned()
-    })
+    thread::spawn(move || {
+        for line in stderr.split(b'\n').map_while(Result::ok) {
+            reporter.add(&line);
+            let _ = sender.send(String::from_utf8_lossy(&line).into_owned());
+        }
+    });
+    receiver.into_iter()
 }
 
 pub(super) fn launch_unmarked(command: &mut Command) -> Child {
@@ -56,10 +59,10 @@ pub(super) fn output_of(command: &mut Command) -> Output {
     command.stdin(Stdio::null());
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let child = launch(command);
-    let report = evidence::stderr_reporter(child.id());
+    let mut reporter = StderrReporter::of(child.id());
 
     let output = child.wait_with_output().unwrap();
     let lines = output.stderr.split_inclusive(|byte| *byte == b'\n');
-    lines.for_each(report);
+    lines.for_each(|line| reporter.add(line));
     output
 }

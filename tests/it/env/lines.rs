@@ -30,6 +30,9 @@ impl Lines {
                     return;
                 }
             }
+
+            // Whoever has seen the end of the lines can rely on all that `on_line` does, also when it is dropped.
+            drop(on_line);
         });
         let seen = String::new();
         Self { receiver, seen }

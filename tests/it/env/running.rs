@@ -2,7 +2,7 @@
 
 use super::DEADLINE;
 use super::ended::Ended;
-use super::evidence;
+use super::evidence::{self, StderrReporter};
 use super::lines::Lines;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -18,10 +18,11 @@ pub fn spawn(mut command: Command) -> Running {
     let mut child = super::launch(&mut command);
     let stdout = child.stdout.take().unwrap();
     let stderr = child.stderr.take().unwrap();
+    let mut reporter = StderrReporter::of(child.id());
     Running {
         line,
         stdout: Lines::read(stdout, |_| {}),
-        stderr: Lines::read(stderr, evidence::stderr_reporter(child.id())),
+        stderr: Lines::read(stderr, move |line| reporter.add(line)),
         child,
         ended: false,
         signalled: Cell::new(false),
