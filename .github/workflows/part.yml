@@ -27,9 +27,9 @@ jobs:
           sudo ln -s "$RUNNER_TEMP/micromamba/bin/micromamba" /usr/local/bin/
       # Other RabbitMQ series, namespaces and simulated power cuts need root.
       - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run "$PART"
-      - if: failure() && endsWith(inputs.part, 'soak')
+      - if: ${{ !success() && endsWith(inputs.part, 'soak') }}
         run: sudo tar -czf soak.tar.gz target/soak
-      - if: failure() && endsWith(inputs.part, 'soak')
+      - if: ${{ !success() && endsWith(inputs.part, 'soak') }}
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: ${{ inputs.part }}

@@ -172,12 +172,14 @@ class Soak:
             if worker.process:
                 worker.process.kill()
         if self.site:
-            self.site.stop()
+            self.site.broker("stop")
 
     def conclude(self):
-        """Removes the logs, or else prints what they say about the failure."""
+        """Removes the logs, or else prints what they say about the failure. The broker must still exist."""
         if not self.wrongs:
             return shutil.rmtree(self.folder)
+        for site in Site.started:
+            site.keep_logs()
         evidence.print_all(self.folder, list(self.wrongs))
         sys.exit(f"soak: {len(self.wrongs)} things were wrong; seed {self.seed}, logs in {self.folder}")
 
@@ -210,11 +212,9 @@ try:
         minutes = math.ceil(arguments.minutes)
         make_trouble = trouble.at_random(arguments.minutes)
         soak.run(make_trouble, plan.short_job, LANES, BAD_HOST_JOBS * minutes, POWER_CUTS * minutes)
-except (Exception, SystemExit):  # TERM comes from a time limit of CI, and the logs then show what was stuck
+except BaseException:  # INT and TERM also come from a time limit of CI, and the logs then show what was stuck
     soak.wrong(f"the soak has given up: {traceback.format_exc()}")
+try:
+    soak.conclude()
 finally:
-    try:
-        soak.stop()
-    except Exception:
-        soak.wrong(f"the soak cannot clean up: {traceback.format_exc()}")
-soak.conclude()
+    soak.stop()

@@ -91,6 +91,8 @@ class Links:
 class Site:
     """A private broker of one node, or of three."""
 
+    started = []
+
     def __init__(self, nodes, folder, purpose="soak"):
         self.name, self.folder = f"{purpose}-{os.getpid()}", folder
         (folder / "advanced").write_text(HAND_OVER)
@@ -99,6 +101,7 @@ class Site:
             (folder / "conf").write_text(TICK)
             options += ["--cluster", "3", "--conf", folder / "conf"]
         self.url = self.broker("start", *options).split()[-1]
+        self.started.append(self)
         self.ports = [int(url.rpartition(":")[2]) for url in self.url.split(",")]
         self.links = Links(self.ports, [trip for trip in DISTANCES if trip is not None])
 
@@ -120,13 +123,11 @@ class Site:
             raise RuntimeError(f"scripts/broker {verb} --name {name} {words}: {done.stdout}{done.stderr}")
         return done.stdout
 
-    def stop(self):
-        """Stops the broker and deletes its data. Its logs stay in the soak's folder."""
+    def keep_logs(self):
+        """Copies the logs to the soak's folder, unless `stop` has deleted them."""
         source, copy = ROOT / "target/brokers" / self.name, self.folder / "brokers" / self.name
-        try:
-            shutil.copytree(source, copy, ignore=shutil.ignore_patterns("data", "home"))
-        finally:
-            self.broker("stop")
+        with contextlib.suppress(OSError):
+            shutil.copytree(source, copy, ignore=shutil.ignore_patterns("data", "home"), dirs_exist_ok=True)
 
     def ctl(self, *words, node=None):
         return self.broker("ctl", "-q", *words, node=node)

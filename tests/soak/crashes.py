@@ -221,4 +221,5 @@ def run_until_ended(soak):
             if number % 2 == 0:
                 soak.figures.append(CallsInDirectories(soak, site, number).run())
     finally:
-        site.stop()
+        site.keep_logs()
+        site.broker("stop")

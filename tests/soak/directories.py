@@ -162,8 +162,10 @@ class CallsInDirectories(Run):
         self.excused.update(doubtful)
 
         # No warning excuses this.
-        done = sum(int(count) for count in re.findall(r"(?m)^job \S+: (\d+) done\b(?! earlier)", errors))
-        if done > len({*self.lines("finished")[ends:], *doubtful}):
+        summary = re.search(r"(?m)^job \S+: (\d+) done\b", errors)
+        if code == 0 and not summary:
+            self.wrong(f"it has printed no summary: {errors[-600:]}")
+        if summary and int(summary[1]) > len({*self.lines("finished")[ends:], *doubtful}):
             self.wrong(f"an input that was cut short counts as done ({stop}): {errors[-600:]}")
 
         started, succeeded = set(self.lines("started")[starts:]), set(self.lines("finished"))
