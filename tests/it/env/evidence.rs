@@ -3,6 +3,11 @@
 //! The test runner keeps what a test and its threads print, and shows it only if the test fails. So processes are
 //! reported as they run, in the order of events. Files and logs are read when the test panics, before its fixtures go.
 
+#![allow(
+    clippy::print_stderr,
+    reason = "the test runner keeps only what the macros print"
+)]
+
 use super::{broker_script, root};
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
