@@ -319,7 +319,8 @@ fn a_final_name_that_a_failed_command_wrote_is_never_up_to_date() {
 #[test]
 fn another_template_is_a_change_of_a_named_job_and_no_repeat_of_a_line() {
     let user = User::new();
-    let call = |options| user.worker(&format!("run --resume {options} touch {{out}} ::: a"));
+    user.write("a", "");
+    let call = |options| user.worker(&format!("run --resume {options} cp {{}} {{out}} ::: a"));
     call("--output one/{}").expect(0);
     let other = call("--output two/{}").expect(0);
     assert!(!other.stderr.contains("warning"), "{other}");
@@ -342,7 +343,7 @@ fn outputs_collide_in_any_spelling_and_inside_one_another() {
 fn an_unfinished_input_owns_its_output_only_if_the_file_exists() {
     let user = User::new();
     let call = |inputs| {
-        let line = "worker run --resume --retries 0 --output {.}.o 'test -e go && touch {out}'";
+        let line = "worker run --resume --retries 0 --output {.}.o 'test -e go && echo {} > {out}'";
         user.bash(&format!("{line} ::: {inputs}"))
     };
     call("a.mov b.mov").expect(1);

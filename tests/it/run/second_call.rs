@@ -88,7 +88,7 @@ $ copy c; (mkdir sub; cd sub; touch c; copy c); states
 … failed done failed done
 ## A pause, another command under --force, and two inputs with one output.
 $ copy d; worker pause --job last; touch d; copy d
-$ copy e --force; worker run --force --output {}.bak touch {out} ::: e
+$ copy e --force; worker run --force --output {}.bak 'echo {} > {out}' ::: e
 $ touch f.1 f.2; for inputs in 'f.1 f.2' f.2; do worker run --output {.}.out cp {} {out} ::: $inputs; done; states
 failed done failed done failed done failed done failed done failed done
 ",
@@ -175,7 +175,7 @@ fn older_jobs_are_completed_together() {
 fn a_name_means_the_new_job_before_its_first_input_and_after_an_empty_list() {
     check(
         r"
-$ named() { worker run -q $TASK_QUEUE --output {}.out touch {out}; }; echo a | named
+$ named() { worker run -q $TASK_QUEUE --output {}.out 'echo {} > {out}'; }; echo a | named
 $ { until [ -e go ]; do sleep 0.1; done; echo b; } | named &
 $ until states | grep -q running; do sleep 0.1; done; touch go; wait $! && ls b.out
 b.out
