@@ -32,11 +32,30 @@ const POLL_CALLS: &[c_long] = &[
 /// Whether any process of the command that `leader` heads is waiting to read the stdin pipe. Also returns true if
 /// `/proc` does not allow `leader` to be observed.
 pub(crate) fn awaits_input(leader: Pid, stdin_inode: u64) -> bool {
-    let is_observable = fs::read(format!("/proc/{leader}/syscall")).is_ok();
     // Check `leader` first. It is usually the process that reads, which saves the scan of all processes.
-    !is_observable
+    is_concealed(leader)
         || process_awaits(leader, stdin_inode)
         || session::members(&HashSet::from([leader])).any(|pid| process_awaits(pid, stdin_inode))
+}
+
+/// Whether `/proc` will never show what `leader` waits for.
+fn is_concealed(leader: Pid) -> bool {
+    let is_observable = || fs::read(format!("/proc/{leader}/syscall")).is_ok();
+    if is_observable() || is_starting(leader) {
+        return false;
+    }
+
+    // The start may have ended between the two checks.
+    !is_observable()
+}
+
+/// Whether `child`, which this thread has spawned, is still inside its `exec`.
+///
+/// `posix_spawn` can return that early. Like the worker, the child is then closed to inspection, except by root. Linux
+/// opens it, and only afterwards replaces the name that it has inherited from this thread.
+fn is_starting(child: Pid) -> bool {
+    let own_name = fs::read("/proc/thread-self/comm").ok();
+    own_name.is_some() && own_name == fs::read(format!("/proc/{child}/comm")).ok()
 }
 
 fn process_awaits(pid: Pid, inode: u64) -> bool {
@@ -86,4 +105,28 @@ fn epoll_watches(pid: Pid, fd: u32, inode: u64) -> bool {
     let pipe = format!(" ino:{inode:x} ");
     info.lines()
         .any(|line| line.starts_with("tfd:") && line.contains(&pipe))
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use super::*;
+    use std::io::Read as _;
+    use std::process::{Command, Stdio};
+
+    #[test]
+    fn a_process_is_starting_while_it_has_the_name_of_this_thread() {
+        let thread = fs::read_link("/proc/thread-self").unwrap();
+        let id = thread.file_name().unwrap().to_str().unwrap();
+        assert!(is_starting(Pid::from_raw(id.parse().unwrap()).unwrap()));
+
+        let mut command = Command::new("sh");
+        command.args(["-c", "echo; read -r _"]);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut child = command.spawn().unwrap();
+        child.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+
+        assert!(!is_starting(Pid::from_child(&child)));
+        child.wait().unwrap();
+    }
 }
