@@ -11,6 +11,23 @@ use std::thread;
 
 const TLS_OPTIONS: [&str; 2] = ["--management", "--tls"];
 
+/// Erlang code that keeps the broker's counts of the channels and connections of `User` right while that user exists.
+///
+/// RabbitMQ records each opening and each closing in a process of its own. If the closing comes first, the channel counts
+/// towards the user's limit until the node restarts. This code removes the entries whose process has been dead in two
+/// checks in a row. In both kinds of entry, element 2 is the ID and element 6 is the process.
+const CORRECT_COUNTS: &str = "
+    Correct = fun Loop(DeadBefore) ->
+        Dead = [{Tracking, element(2, Entry)}
+                || Tracking <- [rabbit_channel_tracking, rabbit_connection_tracking],
+                   Entry <- Tracking:list_of_user(User),
+                   not rabbit_misc:is_process_alive(element(6, Entry))],
+        [Tracking:unregister_tracked(Id) || {Tracking, Id} = Key <- Dead, lists:member(Key, DeadBefore)],
+        timer:sleep(250),
+        rabbit_auth_backend_internal:exists(User) andalso Loop(Dead)
+    end,
+    spawn(fun() -> Correct([]) end)";
+
 /// A RabbitMQ node.
 pub struct Broker {
     /// The broker's AMQP URL.
@@ -247,13 +264,14 @@ impl Broker {
         self.ctl(&["eval", &script]);
     }
 
-    /// Sets the limits of `user`, which are a JSON object.
+    /// Sets the limits of `user`, which are a JSON object. Only open channels and connections count towards them for long.
     pub fn set_user_limits(&self, user: &str, limits: &str) {
         let [user, limits] = [user, limits].map(binary);
         let set = format!(
             r#"rabbit_auth_backend_internal:set_user_limits({user}, {limits}, <<"tests">>)"#
         );
-        self.ctl(&["eval", &format!("ok = {set}.")]);
+        let script = format!("ok = {set}, User = {user}, {CORRECT_COUNTS}.");
+        self.ctl(&["eval", &script]);
     }
 
     /// Sets the policy `name` for the queues that match `pattern`. `definition` is a JSON object.
