@@ -254,6 +254,12 @@ impl Ledger {
         self.states.get(position).has_succeeded()
     }
 
+    /// Whether the input has ended in any way, in the job's latest run or in an earlier run.
+    pub fn has_outcome(&self, position: u64) -> bool {
+        let state = self.states.get(position);
+        state.ending.is_some() || state.has_failed
+    }
+
     /// Whether the input has succeeded, and its output is written.
     pub(crate) fn is_delivered(&self, position: u64) -> bool {
         let state = self.states.get(position);

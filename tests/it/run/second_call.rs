@@ -72,6 +72,21 @@ $ worker run --resume 2>&1 | wc -l
 }
 
 #[test]
+fn an_older_file_completes_an_input_that_a_job_has_not_reached_unless_it_was_forced() {
+    check(
+        r"
+$ touch b c; copy 'b c'; copy 'a b c' --halt 1; states
+done unfinished
+$ touch a; copy 'a b c'; states
+done done done
+## The last call makes `d` again, but only the first call has made `b.bak`.
+$ copy 'd b' --force --halt 1; touch d; copy d --force; copy 'd b'; states
+done done done unfinished done done
+",
+    );
+}
+
+#[test]
 fn an_older_job_keeps_what_a_later_call_has_not_done() {
     check(
         r"

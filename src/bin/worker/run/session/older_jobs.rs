@@ -1,7 +1,7 @@
 //! Marks the older jobs of an `--output` line as done, once a later call has found that their work is done.
 //!
-//! Only the same line, in the same directory, completes an older job, and only with files that were made after that job
-//! began. In doubt, the job stays open.
+//! Only the same line, in the same directory, completes an older job. A failed input, and every input of a job with
+//! `--force`, needs a file that was made after that job began. In doubt, the job stays open.
 
 use super::count_with_workers;
 use super::unfinished_inputs::UnfinishedInputs;
@@ -160,12 +160,13 @@ impl<'a> Made<'a> {
         }
     }
 
-    /// Returns `None` unless each input of `old` has a new file, or a success in its `ledger`. Otherwise returns the
-    /// positions of the rows of a CSV file that have succeeded only after an edit, as another input with the same output.
+    /// Returns `None` unless each input of `old` has the file that it needs, or a success in its `ledger`. Otherwise returns
+    /// the positions of the rows of a CSV file that have succeeded only after an edit, as another input with the same output.
     fn cover(&self, old: &Job, ledger: &Ledger) -> Result<Option<HashSet<u64>>, Fault> {
         let sources = old.record.source.as_ref().zip(self.record.source.as_ref());
         let has_same_file = sources.is_some_and(|(old, new)| old.has_csv_file_of(new));
         let outputs = outputs::by_position(old)?;
+        let is_forced = old.record.work().has(Name::Force);
         let is_new = |time_ms: Option<&u64>| time_ms > Some(&old.record.started_ms);
 
         old.read_digests(|digests| {
@@ -173,7 +174,14 @@ impl<'a> Made<'a> {
             for position in 1..=ledger.last_input() {
                 let input = digests.next()?;
                 let output = outputs.get(&position).copied();
-                if ledger.has_succeeded(position) || is_new(self.inputs.get(&(input, output))) {
+
+                let time_ms = self.inputs.get(&(input, output));
+                let has_file = if is_forced || ledger.has_outcome(position) {
+                    is_new(time_ms)
+                } else {
+                    time_ms.is_some()
+                };
+                if ledger.has_succeeded(position) || has_file {
                     continue;
                 }
 
