@@ -122,3 +122,16 @@ $ set -o pipefail; { cat text; worker --quiet --fail --max-tasks 1 --retries 0 -
 ",
     );
 }
+
+#[test]
+fn workers_with_a_timeout_keep_each_output_together_in_a_shared_file() {
+    env::replay(
+        &mut env::Shell::new(),
+        "
+$ for n in $(seq 200); do yes output $n | head -n 5000 > $n.txt; done; new_task --quiet --each *.txt
+$ for _ in 1 2 3 4; do worker --timeout 10m --exit-when-empty -- cat {} >> log & done; wait
+$ grep ^output log | uniq | wc -l
+200
+",
+    );
+}

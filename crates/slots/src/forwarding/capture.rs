@@ -208,6 +208,11 @@ impl<'a> Capture<'a> {
             return stream.write(bytes);
         };
 
+        // A file has no reader to wait for, and other workers could append their output between two pieces.
+        if stream.is_regular_file() {
+            return stream.write(bytes);
+        }
+
         let stopped = stops.measure(bytes, |piece| stream.write(piece))?;
         *lock(&self.control.blocked) += stopped;
         Ok(())

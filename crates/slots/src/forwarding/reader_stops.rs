@@ -50,7 +50,7 @@ impl ReaderStops {
     }
 }
 
-/// Lines stay whole, because several workers may append to one log.
+/// Lines stay whole, because several workers may write to one pipe.
 fn end_of_piece(bytes: &[u8]) -> usize {
     let beyond = bytes.get(PIECE_SIZE..).unwrap_or_default();
     memchr::memchr(b'\n', beyond).map_or(bytes.len(), |newline| PIECE_SIZE + newline + 1)

@@ -1,5 +1,6 @@
 //! The streams to which the output of commands goes.
 
+use rustix::fs::{FileType, fstat};
 use std::io::{self, IsTerminal as _, Write};
 use wq_base::output::{Report, SpillBuffer};
 use wq_base::stdio;
@@ -37,6 +38,14 @@ impl OutputStream {
             Self::Stderr => stdio::is_nonblocking(io::stderr()),
         };
         is_nonblocking && !self.is_terminal()
+    }
+
+    pub(crate) fn is_regular_file(self) -> bool {
+        let status = match self {
+            Self::Stdout => fstat(io::stdout()),
+            Self::Stderr => fstat(io::stderr()),
+        };
+        status.is_ok_and(|status| FileType::from_raw_mode(status.st_mode) == FileType::RegularFile)
     }
 
     pub fn write(self, bytes: &[u8]) -> io::Result<()> {
