@@ -29,7 +29,7 @@ def drain(arguments: dict[str, str], allowance: float = 0) -> Callable[[Lab], Sa
             channel.basic_publish("", QUEUE, b"task")
         channel.close()
 
-        command = [lab.ours("worker"), "--exit-when-empty", "--", "true"]
+        command = [lab.ours("worker"), "--prefetch", "auto", "--exit-when-empty", "--", "true"]
         with DelayProxy(lab.url, ROUND_TRIP / 2) as proxy:
             sample = run(lab, command, TASKS, queue=QUEUE, url=proxy.url)
         return Sample(TASKS, sample.seconds + allowance)

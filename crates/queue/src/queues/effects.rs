@@ -1,6 +1,6 @@
 //! What the arguments of another program's queue mean for its tasks.
 
-use super::existing::{EXPIRIES, LENGTH_LIMITS, OVERFLOW, PRIORITY, SINGLE_CONSUMER};
+use super::existing::{EXPIRIES, LENGTH_LIMITS, OVERFLOW, PRIORITY, TYPE};
 use super::queue_type::QueueType;
 use super::work_queue::{Declare, KnownQueue, WorkQueue};
 use std::time::Duration;
@@ -14,18 +14,11 @@ impl KnownQueue {
         work.declare == Declare::Yes && differs
     }
 
-    /// Whether workers may prefetch tasks without being asked to. These arguments rule that out:
-    ///
-    /// - Priorities and expiries do not apply to a task that waits in a worker.
-    /// - A single active consumer loses its turn at each change of the prefetch count.
-    /// - A prefetched task that goes back counts towards a delivery limit, and may find a bounded queue full.
+    /// Whether workers may prefetch tasks without being asked to. Any argument but the type shows that an application
+    /// owns the queue. It may depend on the order of the tasks, or read the tasks that a worker has returned as copies.
     pub fn allows_prefetching(&self) -> bool {
-        let mut limits = EXPIRIES.into_iter().chain(LENGTH_LIMITS).chain([PRIORITY]);
-        let has_limit = limits.any(|name| self.limit(name).is_some());
-        let has_single_consumer =
-            self.found_arguments.0.get(SINGLE_CONSUMER) == Some(&Argument::Flag(true));
-
-        !has_limit && !has_single_consumer && !self.has_unknown_arguments
+        let has_only_type = self.found_arguments.0.keys().all(|name| *name == TYPE);
+        has_only_type && !self.has_unknown_arguments
     }
 
     /// Returns the value of the numeric argument `name`. A negative delivery limit turns that limit off.

@@ -10,9 +10,8 @@ use wq_amqp::{Argument, QueueArguments};
 use wq_base::refusal::Mismatch;
 use wq_base::{Fault, Kind};
 
-const TYPE: &str = "x-queue-type";
+pub(super) const TYPE: &str = "x-queue-type";
 pub(super) const PRIORITY: &str = "x-max-priority";
-pub(super) const SINGLE_CONSUMER: &str = "x-single-active-consumer";
 pub(super) const OVERFLOW: &str = "x-overflow";
 
 /// The arguments with which the broker drops tasks, and those with which it does so unless it refuses new tasks.
@@ -34,7 +33,7 @@ const TEXTS: [&str; 5] = [
     "x-dead-letter-strategy",
     "x-queue-mode",
 ];
-const FLAGS: [&str; 1] = [SINGLE_CONSUMER];
+const FLAGS: [&str; 1] = ["x-single-active-consumer"];
 
 /// Describes the existing queue, whose declaration the broker has refused with `refusal`. Fails if the queue cannot
 /// serve as a work queue, or contradicts the user's options.

@@ -50,6 +50,16 @@ fn an_application_goes_through_failures_a_stop_a_replay_and_a_changed_argument()
 
 #[test]
 #[ignore = "needs pika"]
+fn one_slot_keeps_the_order_of_a_queue_with_a_dead_letter_exchange() {
+    replay_for_both_types("
+$ app queue $Q $TYPE x-dead-letter-exchange=amq.fanout && seq 600 | new_task --quiet -f -
+$ worker --quiet --exit-when-empty -- sh -c 'echo $0 $TASK_REDELIVERED; [ $0 != 300 ] || sleep 2' {} > ran
+$ seq -f '%g 0' 600 | diff - ran
+");
+}
+
+#[test]
+#[ignore = "needs pika"]
 fn a_timestamp_in_milliseconds_is_cancelled_and_passed_on() {
     replay(&mut shell(), "
 $ app queue $Q && app publish '' $Q a b && worker cancel a && worker cancel --body b 2>&1

@@ -118,24 +118,16 @@ fn a_value_that_is_cut_off_ends_the_search_with_an_unknown_type() {
 }
 
 #[test]
-fn only_an_argument_with_a_reason_rules_out_prefetching() {
+fn any_argument_but_the_type_rules_out_prefetching() {
     for (argument, value, is_allowed) in [
-        ("x-dead-letter-routing-key", "failed", true),
         ("x-queue-type", "quorum", true),
-        ("x-delivery-limit", "-1", true),
-        ("x-single-active-consumer", "false", true),
+        ("x-dead-letter-exchange", "failed", false),
+        ("x-delivery-limit", "-1", false),
         ("x-single-active-consumer", "true", false),
         ("x-max-priority", "5", false),
-        ("x-message-ttl", "5", false),
-        ("x-max-length", "5", false),
         ("x-new", "5", false),
     ] {
-        let exchange = differs("x-dead-letter-exchange", "failed");
-        let mut replies = vec![Ok(()), exchange, differs(argument, value)];
-        // An unknown argument ends the search.
-        if argument != "x-new" {
-            replies.push(Ok(()));
-        }
+        let replies = vec![Ok(()), differs(argument, value), Ok(())];
 
         let (_, known) = request(&Destination::Work, replies);
         assert_eq!(
