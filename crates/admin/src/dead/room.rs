@@ -19,7 +19,7 @@ const CONSUMER_GRACE: Duration = Duration::from_secs(1);
 const MAX_WAIT: Duration = Duration::from_secs(25 * 60);
 
 /// The first RabbitMQ version whose quorum queues count a message's properties towards its size.
-const FIRST_COUNTING_PROPERTIES: BrokerVersion = (4, 0);
+const FIRST_COUNTING_PROPERTIES: BrokerVersion = (4, 3);
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Admission {

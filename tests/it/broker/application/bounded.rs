@@ -1,7 +1,7 @@
 //! A full queue loses no task through a replay, and hides none without a warning.
 
 use super::{replay_for_both_types, shell};
-use crate::env::replay;
+use crate::env::{self, Version, replay};
 
 #[test]
 #[ignore = "needs pika"]
@@ -18,6 +18,38 @@ $ worker dead replay 2>&1
 $ wait $! && app holds $Q.dead 1 && sort ran | xargs
 1 2 3 4 5 6
 ",
+    );
+}
+
+#[test]
+#[ignore = "needs pika"]
+fn a_replay_counts_properties_only_if_the_broker_does() {
+    let mut shell = shell();
+    replay(
+        &mut shell,
+        "
+$ app queue $Q x-queue-type=quorum x-max-length-bytes=1000 && app queue $Q.dead
+$ app publish '' $Q.dead $(printf '%010d ' $(seq 100))
+",
+    );
+
+    // Every letter is either replayed or kept, so the queue has dropped none.
+    let before_4_3 = "
+$ worker dead replay && app holds $Q 100
+";
+    let since_4_3 = "
+$ worker dead replay > replayed
+[exit 75]
+$ sent=$(wc -l < replayed); [ $sent -gt 0 ] && app holds $Q $sent && app holds $Q.dead $((100 - sent))
+";
+    let counts_properties = env::shared().version() >= Version(4, 3, 0);
+    replay(
+        &mut shell,
+        if counts_properties {
+            since_4_3
+        } else {
+            before_4_3
+        },
     );
 }
 
