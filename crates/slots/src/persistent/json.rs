@@ -91,11 +91,20 @@ fn decode(response: &Response<'_>) -> Option<Reply> {
     } else if let Some(encoded) = response.output_base64 {
         text(encoded).map(|encoded| decode_base64_output(&encoded))
     } else if let Some(output) = response.output {
-        text(output).map(|output| Reply::Output(output.into_bytes()))
+        decode_output(output)
     } else {
         return None;
     };
     Some(decoded.unwrap_or_else(malformed))
+}
+
+/// A string brings its own line ending. Any other value gets a line of its own, or the outputs 1 and 2 would read as 12.
+fn decode_output(value: &RawValue) -> serde_json::Result<Reply> {
+    let mut output = text(value)?;
+    if value.get() != "null" && !value.get().starts_with('"') {
+        output.push('\n');
+    }
+    Ok(Reply::Output(output.into_bytes()))
 }
 
 fn decode_base64_output(encoded: &str) -> Reply {
@@ -163,8 +172,9 @@ mod tests {
             (r#"{"id":"a","output":"x\n"}"#, output(b"x\n")),
             (
                 r#"{"id":"a","output":[1.50],"error":null}"#,
-                output(b"[1.50]"),
+                output(b"[1.50]\n"),
             ),
+            (r#"{"id":"a","output":"1"}"#, output(b"1")),
             (r#"{"id":"a","output":null}"#, output(b"")),
             (r#"{"id":"a","output_base64":"/w=="}"#, output(b"\xff")),
             (

@@ -41,6 +41,20 @@ fn a_shell_loop_replies_with_an_output_or_an_error() {
 }
 
 #[test]
+fn an_output_that_is_no_string_gets_a_line_of_its_own() {
+    let mut shell = env::Shell::new();
+    env::replay(
+        &mut shell,
+        r#"
+$ reply='while read -r request; do echo "$request" | sed -E "s/\"body\":\"([^\"]*)\"/\"output\":\1/"; done'
+$ worker run -k --json-lines sh -c "$reply" ::: 1 2 null '[3]' true | tr '\n' /; echo
+1/2/[3]/true/
+"#,
+    );
+    shell.delete_jobs();
+}
+
+#[test]
 #[ignore = "needs Python"]
 fn the_python_example_works() {
     check_example("python");
