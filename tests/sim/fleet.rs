@@ -12,6 +12,8 @@ use wq_consumer::core::BreakerMode;
 pub struct FleetPlan {
     pub breaker: BreakerMode,
     pub host: &'static str,
+    /// A worker without room returns every delivery.
+    pub has_room: bool,
     /// The commands that start in this period fail.
     pub broken: Range<Duration>,
     /// How long such a command runs.
@@ -31,6 +33,7 @@ impl Default for FleetPlan {
         Self {
             breaker: BreakerMode::Off,
             host: "host",
+            has_room: true,
             broken: Duration::ZERO..Duration::ZERO,
             fails_after: Duration::from_millis(1),
             fails_every: 1,

@@ -32,6 +32,9 @@ mod ordinary;
 /// Bad tasks on healthy hosts, which must not keep a job from ending.
 mod bad_inputs;
 
+/// Workers that return every delivery, which must not keep a job from ending.
+mod no_room;
+
 /// Pauses, stops and `worker wait`.
 mod steering;
 

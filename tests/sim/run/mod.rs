@@ -64,6 +64,7 @@ pub fn run(seed: u64, sabotage: Option<Sabotage>, record: Record) -> Report {
     crate::held_delays::replace(&mut scenario, seed);
     crate::ordinary::replace(&mut scenario, &mut audit, seed);
     crate::bad_inputs::replace(&mut scenario, &mut audit, seed);
+    crate::no_room::replace(&mut scenario, &mut audit, seed);
     let round_trips = crate::distances::draw(&scenario, seed);
     let mut run = Run::new(scenario, audit, random, round_trips, sabotage, record);
     run.run_to_end();

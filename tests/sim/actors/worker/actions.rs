@@ -141,6 +141,10 @@ impl WorkerActor {
             self.feed(world, Input::Finished(slot, outcome));
             return;
         }
+        if !self.plan.fleet.has_room {
+            self.feed(world, Input::NotStarted(slot, CannotRun::NotHere));
+            return;
+        }
         if world.random.chance(self.plan.spawn_failure_percent) {
             let why = CannotRun::ForNow("out of descriptors".to_owned());
             self.feed(world, Input::NotStarted(slot, why));

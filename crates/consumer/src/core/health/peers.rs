@@ -34,8 +34,9 @@ pub(super) struct Peer {
     pub seen_at: Instant,
     /// Since when the other worker has completed no task, as far as its status replies show.
     pub unchanged_since: Instant,
-    /// Since when the other worker has been idle without receiving a task; `None` if it is not idle. An idle worker may
-    /// never get a task: the queue may serve only one consumer at a time, or the worker's host may stay overloaded.
+    /// Since when the other worker has been idle without finishing an attempt; `None` if it is not idle. An idle worker
+    /// may never run a task: the queue may serve only one consumer at a time, or the worker's host may stay overloaded, or
+    /// lack the room for the task's files.
     pub idle_since: Option<Instant>,
     missed_surveys: u32,
 }
@@ -47,7 +48,9 @@ impl Peer {
             .filter(|earlier| earlier.status.done == status.done)
             .map(|earlier| earlier.unchanged_since);
         let idle_since = earlier
-            .filter(|earlier| earlier.status.deliveries == status.deliveries)
+            .filter(|earlier| {
+                earlier.status.done == status.done && earlier.status.failed == status.failed
+            })
             .and_then(|earlier| earlier.idle_since);
         let is_idle = matches!(status.state, WorkerState::Active | WorkerState::HostBusy)
             && status.running == 0;

@@ -171,6 +171,16 @@ fn a_peer_whose_host_stays_busy_is_not_waited_for_for_ever() {
 }
 
 #[test]
+fn a_peer_that_returns_every_delivery_is_not_waited_for_for_ever() {
+    let mut script = worker(BreakerMode::Peers);
+    let returning = |deliveries| WorkerStatus {
+        deliveries,
+        ..peer()
+    };
+    assert_eq!(script.starts_after(&task("x"), returning), Some(30));
+}
+
+#[test]
 fn a_peer_that_completes_tasks_is_waited_for() {
     let mut script = successful_worker(BreakerMode::Peers);
     let peer = |second| successful_peer(second / 20);
