@@ -9,9 +9,11 @@ use std::time::{Duration, Instant, SystemTime};
 use wq_amqp::connector::{Connector, RetryFor};
 use wq_amqp::{BrokerVersion, Channel, Connection, Declared, Properties};
 use wq_base::output::Report;
-use wq_base::{Fault, Kind, jittered};
+use wq_base::{Fault, Kind, jittered, terms};
 use wq_observer::observe::readers;
-use wq_queue::queues::{Declare, Destination, QueueName, QueueType, inspect};
+use wq_queue::queues::{
+    Declare, Destination, QueueName, QueueType, WorkQueue, describe_delivery_limit, inspect,
+};
 
 /// How long the connection stays open after a signal, so that the broker can confirm replayed tasks
 /// and the dead letters can be acknowledged or requeued.
@@ -25,6 +27,9 @@ const RECOUNT_DELAY: Duration = Duration::from_millis(200);
 
 /// The first RabbitMQ version in which a nack does not count towards a quorum queue's delivery limit.
 const FIRST_WITH_FREE_REQUEUES: BrokerVersion = (4, 3);
+
+/// The first RabbitMQ version whose quorum queues have a delivery limit by default.
+const FIRST_WITH_DELIVERY_LIMIT: BrokerVersion = (4, 0);
 
 /// The result of waiting until no other client reads the dead-letter queue.
 #[derive(Default)]
@@ -122,6 +127,9 @@ impl<'a> Session<'a> {
             Some(channel) => self.wait_for_turn(channel, report)?,
             None => Turn::default(),
         };
+        if cursor.is_some() && self.may_wear_out_letters() {
+            report.warn_always(&describe_delivery_limit(self.queue));
+        }
 
         // Do not remove tasks that failed while this command waited for another reader. The cutoff time relies on the
         // workers' clocks, so it is set only after such a wait. Otherwise new failures are beyond the cursor's end.
@@ -167,6 +175,33 @@ impl<'a> Session<'a> {
         let may_declare = self.channel.is_some() && self.config.queue.declare == Declare::Yes;
         self.connection.version() >= FIRST_WITH_FREE_REQUEUES
             || (may_declare && self.connection.share().channel().is_ok_and(is_classic))
+    }
+
+    /// Whether each read is known to count towards a delivery limit of the queue. A policy may have lifted that limit.
+    /// The dead-letter queue of a job is always our own.
+    fn may_wear_out_letters(&self) -> bool {
+        let versions = FIRST_WITH_DELIVERY_LIMIT..FIRST_WITH_FREE_REQUEUES;
+        let may_declare = self.config.queue.declare == Declare::Yes;
+        if !versions.contains(&self.connection.version()) || !may_declare || terms::is_job() {
+            return false;
+        }
+
+        // A refusal that quotes text outside ASCII can break its connection, which must not be the reading connection.
+        let Ok(mut connection) = self.connector.without_retries().connect() else {
+            return false;
+        };
+        connection.hide_latency();
+
+        let queue = WorkQueue {
+            name: self.queue.clone(),
+            queue_type: None,
+            max_priority: None,
+            declare: Declare::Yes,
+        };
+        let known = queue.open(&mut connection).map(|(_, known)| known);
+        let _ = connection.close();
+
+        known.is_ok_and(|known| known.may_limit_deliveries())
     }
 
     pub(super) fn watch_room(&self, report: &Report) -> Option<RoomWatch<'a>> {

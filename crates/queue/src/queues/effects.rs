@@ -1,7 +1,8 @@
 //! What the arguments of another program's queue mean for its tasks.
 
 use super::existing::{EXPIRIES, LENGTH_LIMITS, OVERFLOW, PRIORITY, TYPE};
-use super::queue_type::QueueType;
+use super::name::QueueName;
+use super::queue_type::{DELIVERY_LIMIT, QueueType};
 use super::work_queue::{Declare, KnownQueue, WorkQueue};
 use std::time::Duration;
 use wq_amqp::Argument;
@@ -58,6 +59,15 @@ impl KnownQueue {
         self.limit("x-message-ttl").map(Duration::from_millis)
     }
 
+    /// Whether this is a quorum queue whose arguments do not lift the delivery limit, as our auxiliary queues do.
+    pub fn may_limit_deliveries(&self) -> bool {
+        let is_lifted = matches!(
+            self.found_arguments.0.get("x-delivery-limit"),
+            Some(Argument::Number(..0 | DELIVERY_LIMIT..))
+        );
+        self.queue_type == Some(QueueType::Quorum) && !is_lifted && !self.is_cut_off
+    }
+
     /// Whether the broker deletes the queue once it has been unused for some time.
     pub fn expires(&self) -> bool {
         self.found_arguments.0.contains_key("x-expires")
@@ -92,5 +102,14 @@ impl KnownQueue {
 pub fn describe_wait_for_owner(queue: &str) -> String {
     format!(
         "queue `{queue}` is gone, and had a type or arguments of its own; waiting for its owner to declare it again"
+    )
+}
+
+/// Explains how reading the dead-letter queue `name` can lose letters. See [`KnownQueue::may_limit_deliveries`].
+pub fn describe_delivery_limit(name: &QueueName) -> String {
+    format!(
+        "before RabbitMQ 4.3, each reading of the quorum queue `{name}` counts as a delivery, and the broker discards a \
+         letter beyond its delivery limit (20 by default); unless you have done so, give the queue a policy with \
+         {{\"delivery-limit\": -1}}, and no `x-delivery-limit`"
     )
 }

@@ -5,7 +5,7 @@ use wq_amqp::QueueArguments;
 /// The `x-delivery-limit` of auxiliary quorum queues, high enough never to be reached. By default, RabbitMQ 4.0 and
 /// later discard a message after 20 deliveries. Dead letters and results would then be lost, because each listing or
 /// interrupted `--collect` delivers them again.
-const DELIVERY_LIMIT: i64 = 1_000_000_000;
+pub(super) const DELIVERY_LIMIT: i64 = 1_000_000_000;
 
 /// The types that a work queue can have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! A task keeps its routing key, and stays with its queue.
 
 use super::shell;
-use crate::env::{self, replay};
+use crate::env::{self, Version, replay};
 
 #[test]
 #[ignore = "needs pika"]
@@ -123,4 +123,23 @@ $ app holds $Q 2 && grep '^  worker' said | tee lines
 $ . ./lines && app holds $Q-b 1 && app holds $Q-c 1 && app holds $Q-failed 1
 $ worker delete --yes -q $Q-b && worker delete --yes -q $Q-c && app delete $Q-failed
 ");
+}
+
+#[test]
+#[ignore = "needs pika"]
+fn reading_warns_only_where_it_counts_towards_a_delivery_limit() {
+    let version = env::shared().version();
+    let count = u8::from((Version(4, 0, 0)..Version(4, 3, 0)).contains(&version));
+
+    replay(&mut shell(), &format!("
+$ fail() {{ new_task a && worker --retries 0 --max-tasks 1 \"$@\" -- false; }}
+$ warnings() {{ for words in list replay; do worker dead $words --quiet \"$@\" 2>&1 | grep -c delivery-limit; done | xargs; }}
+$ app queue $Q-failed x-queue-type=quorum && fail --dead-letter-queue $Q-failed; warnings --dead-letter-queue $Q-failed || true
+{count} {count}
+## Neither our own dead-letter queues nor a classic queue have a limit.
+$ app delete $Q-failed && app queue $Q-failed x-max-length=9 && fail --dead-letter-queue $Q-failed; warnings --dead-letter-queue $Q-failed || true
+0 0
+$ app delete $Q-failed && app delete $Q && app queue $Q x-queue-type=quorum && fail; warnings || true
+0 0
+"));
 }
