@@ -179,3 +179,14 @@ pub fn warn_if_paused(job: &Job, broker: &Broker, connection: &mut Connection, r
         ));
     }
 }
+
+/// Warns if the pause of `job` holds nothing back. Only a line with `--resume` continues a finished job.
+pub fn warn_of_useless_pause(job: &Job, report: &Report) {
+    if job.record.end.is_some() && !job.record.keeps_ledger {
+        report.warn_always(&format!(
+            "job {} has finished, so the pause does not hold back the next call of its line; to skip \
+             that call, turn off what starts it",
+            job.name
+        ));
+    }
+}

@@ -204,8 +204,13 @@ note: the list is empty…
 fn a_pause_ends_with_the_finished_job_that_a_line_replaces() {
     check(
         r"
-$ touch a b; copy a -q $TASK_QUEUE && worker pause && copy b -q $TASK_QUEUE && ls b.bak
+$ touch a b; copy a -q $TASK_QUEUE && worker pause --job $TASK_QUEUE 2>&1
+warning: …does not hold back the next call of its line…
+$ worker pause -q $TASK_QUEUE 2>&1
+warning: …does not hold back the next call of its line…
+$ copy b -q $TASK_QUEUE && ls b.bak
 b.bak
+$ copy missing; worker pause --job last 2> said; ! grep warning said
 ",
     );
 }

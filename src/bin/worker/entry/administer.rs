@@ -10,10 +10,11 @@ use wq_admin::{self as admin, AdminAction, Config, Refresh, Steering};
 use wq_amqp::connector::RetryFor;
 use wq_base::output::Report;
 use wq_base::{ExitCode, Fault, Kind, SignalEscalation, on_signal, terms};
+use wq_job::broker::Broker;
 use wq_job::cleanup::delete::{delete_if_elsewhere, delete_queue};
 use wq_job::list::note_next_step;
 use wq_job::lookup::has_jobs;
-use wq_job::next_step::{Advice, add_job_details, note_if_done};
+use wq_job::next_step::{Advice, add_job_details, note_if_done, warn_of_useless_pause};
 use wq_job::progress::added_workers::AddedWorkers;
 use wq_job::store::Job;
 
@@ -68,6 +69,7 @@ fn on_queue(
     }
 
     let may_hide_job = !has_hint && likely_job::may_hide_job(&action, args, report);
+    let is_pause = matches!(action, AdminAction::Steer(Steering::Pause));
     let is_not_found = |fault: &Fault| fault.is_outage() || fault.kind == Kind::Queue;
     match carry_out(action, &config, common, report) {
         Err(fault) if is_not_found(&fault) && should_suggest_job() => {
@@ -75,6 +77,15 @@ fn on_queue(
             let code = fault.exit_code();
             report.error(&fault.into());
             report.note(JOBS_NOTE);
+            Ok(code)
+        }
+        Ok(code) if is_pause => {
+            // `-q` also reaches the queue of a job on this broker.
+            let job = Broker::new(Some(&common.url()), &args.given, report)
+                .and_then(|broker| broker.store.find(&config.queue.name));
+            if let Ok(Some(job)) = job {
+                warn_of_useless_pause(&job, report);
+            }
             Ok(code)
         }
         Ok(code) if may_hide_job => {
@@ -118,12 +129,16 @@ fn on_job(
     store_concurrency_change(&action, job);
 
     let advice = advice_after(&action);
+    let is_pause = matches!(action, AdminAction::Steer(Steering::Pause));
     let lacks_queue = || Presence::of(&job.name, &config.connector) == Presence::NoQueue;
     match carry_out(action, &config, common, report) {
         Ok(code) => {
             if let Some(advice) = advice {
                 note_if_done(job, &config.connector, report);
                 print_next_step(advice, report);
+            }
+            if is_pause {
+                warn_of_useless_pause(job, report);
             }
             Ok(code)
         }
