@@ -105,7 +105,10 @@ fn a_slow_reader_does_not_keep_a_command_from_timing_out() {
 $ slowly() { while read -r line; do sleep 0.01; echo $line; done; }; new_task x
 $ worker --max-tasks 1 --retries 0 --timeout 1s -- sh -c 'yes $(seq 200) >&2' 2>&1 | slowly > log; grep longer log
 …took longer than 1s…
-$ [ $(wc -c < log) -lt 500000 ]
+$ [ $(wc -c < log) -lt 500000 ] && grep reader log
+…% of a command's --timeout went to waiting for the reader…
+$ new_task x && worker --max-tasks 1 --retries 0 --timeout 100ms -- sh -c 'echo a; sleep 600' 2>&1 | slowly > log
+$ grep -q longer log && ! grep reader log
 ",
     );
 }

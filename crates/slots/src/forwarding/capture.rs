@@ -74,6 +74,7 @@ impl Relay {
 pub(crate) struct Capture<'a> {
     plan: &'a OutputPlan,
     control: &'a Control,
+    outbox: &'a Outbox,
     /// `None` without `--timeout`.
     reader_stops: Option<ReaderStops>,
     wants_result: bool,
@@ -92,7 +93,7 @@ impl<'a> Capture<'a> {
         slot: usize,
         job: &DeliveredTask,
         log: Option<AttemptLog<'a>>,
-        outbox: &Outbox,
+        outbox: &'a Outbox,
         control: &'a Control,
         timeout: Option<Duration>,
     ) -> Self {
@@ -119,6 +120,7 @@ impl<'a> Capture<'a> {
         Self {
             plan,
             control,
+            outbox,
             reader_stops: timeout.map(|_| ReaderStops::default()),
             wants_result,
             inherits_stdout: plan.inherits_stdout() && !wants_result,
@@ -283,6 +285,12 @@ impl<'a> Capture<'a> {
     }
 
     pub(crate) fn finish(mut self, status: ExitStatus) -> RunOutput {
+        if let (ExitStatus::TimedOut(timeout), Some(stops)) = (&status, &self.reader_stops) {
+            if let Some(text) = stops.explain(*timeout) {
+                self.outbox.warn(text);
+            }
+        }
+
         let RunOutput {
             outcome, output, ..
         } = &mut self.run;

@@ -12,9 +12,14 @@ const MIN_STOP: Duration = Duration::from_millis(500);
 const MAX_STOPS: u32 = 20;
 const LONG_STOP: Duration = Duration::from_secs(10);
 
+/// A write that takes less time than this has not waited for the reader.
+const MIN_WAIT: Duration = Duration::from_millis(1);
+
 #[derive(Default)]
 pub(super) struct ReaderStops {
     count: u32,
+    /// The waits that have counted towards `--timeout`.
+    counted: Duration,
 }
 
 impl ReaderStops {
@@ -31,9 +36,29 @@ impl ReaderStops {
 
             let started = Instant::now();
             write(piece)?;
-            stopped += self.excuse(started.elapsed());
+            let wait = started.elapsed();
+
+            let excused = self.excuse(wait);
+            stopped += excused;
+            if wait >= MIN_WAIT {
+                self.counted += wait.saturating_sub(excused);
+            }
         }
         Ok(stopped)
+    }
+
+    /// Explains the end of a command after `timeout`, if most of that time went to waiting for the reader.
+    pub(super) fn explain(&self, timeout: Duration) -> Option<String> {
+        if self.counted <= timeout / 2 {
+            return None;
+        }
+
+        // The reader also takes time for the output that is left when the command has ended.
+        let percent = 100.0 * self.counted.min(timeout).div_duration_f64(timeout);
+        Some(format!(
+            "{percent:.0}% of a command's --timeout went to waiting for the reader of this worker's output; if that has \
+             held up the command, raise --timeout, or write the output to a file"
+        ))
     }
 
     /// Returns how much of the `wait` for one piece does not count towards `--timeout`.
