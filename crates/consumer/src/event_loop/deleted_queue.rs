@@ -7,7 +7,7 @@ use crate::connection::Subscription;
 use crate::core::Input;
 use std::time::{Duration, Instant};
 use wq_base::Fault;
-use wq_queue::queues::describe_wait_for_owner;
+use wq_queue::queues::{END_OF_WAIT, describe_wait_for_owner};
 
 /// How often the worker looks for the queue. The broker logs an error each time.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -27,7 +27,8 @@ impl EventLoop<'_> {
 
     pub(super) fn start_awaiting_queue(&mut self) {
         if !self.awaits_queue() {
-            let mut text = describe_wait_for_owner(self.config.queue.name.as_str());
+            let wait = describe_wait_for_owner(self.config.queue.name.as_str());
+            let mut text = format!("{wait}; {END_OF_WAIT}");
             if !self.config.core.is_simulated {
                 text.push_str(
                     ". A retry or delayed task that is due meanwhile arrives minutes later, \

@@ -98,6 +98,10 @@ impl KnownQueue {
     }
 }
 
+/// How the user ends a worker's wait for the owner of a queue.
+pub const END_OF_WAIT: &str =
+    "to end the wait, declare the queue, or restart the worker if the owner is gone for good";
+
 /// Explains why `queue` is not created again. See [`KnownQueue::has_other_owner`].
 pub fn describe_wait_for_owner(queue: &str) -> String {
     format!(

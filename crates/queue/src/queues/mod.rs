@@ -26,7 +26,7 @@ pub use bounds::{Bounds, Overflow};
 pub use cancelled::{Cancellation, Cancelled};
 pub use destination::Destination;
 pub use durability::{NEW_QUEUE_SYNC_TIME, make_durable, may_lose_new_queue};
-pub use effects::{describe_delivery_limit, describe_wait_for_owner};
+pub use effects::{END_OF_WAIT, describe_delivery_limit, describe_wait_for_owner};
 pub use index::{GUESSED_DELAYS, Index, IndexWriter, OptionalQueue};
 pub use lock::lock;
 pub use majority::{inspect_work_queue, verify_zeros};

@@ -94,3 +94,18 @@ $ app holds $Q-failed 1 && app delete $Q-failed && new_task b && await 'waiting 
 $ app queue $Q-failed $TYPE x-message-ttl=7200000 && wait $! && app holds $Q-failed 1 && app delete $Q-failed
 ");
 }
+
+#[test]
+#[ignore = "needs pika"]
+fn a_restart_ends_the_wait_for_the_owner_as_the_worker_says() {
+    replay_for_both_types("
+$ app queue $Q $TYPE x-max-length=9; worker -- true &> log & await Waiting log
+$ app delete $Q && await 'declare the queue, or restart the worker' log && kill $! && wait $!
+$ worker --exit-when-empty -- true && app queue $Q
+## The same holds for a dead-letter queue.
+$ app queue $Q-failed $TYPE x-max-length=9 && new_task a && failing=\"--retries 0 --dead-letter-queue $Q-failed -- false\"
+$ worker $failing &> log2 & app holds $Q-failed 1
+$ app delete $Q-failed && new_task b && await 'declare the queue, or restart the worker' log2 && kill -9 $!; wait
+$ worker --max-tasks 1 $failing && app holds $Q-failed 1 && app delete $Q-failed
+");
+}

@@ -6,7 +6,7 @@ use super::io::{Content, DeclaredBy, Notice, PublisherAction, Scope};
 use super::route::{QueueState, Route, WORK_ROUTE};
 use super::throttle::Refusal;
 use crate::queues::{
-    Declare, Destination, KnownQueue, NEW_QUEUE_SYNC_TIME, Stop, Thoroughness,
+    Declare, Destination, END_OF_WAIT, KnownQueue, NEW_QUEUE_SYNC_TIME, Stop, Thoroughness,
     describe_wait_for_owner,
 };
 use std::ops::Range;
@@ -75,7 +75,7 @@ impl<P: Content> Core<P> {
     /// request that has no reply yet is queued for sending.
     pub(super) fn advance_declaration(&mut self, index: usize, now: Instant) {
         if self.routes[index].is_missing() && self.has_other_owner(index) {
-            let text = describe_wait_for_owner(&self.routes[index].queue);
+            let text = self.describe_wait(index);
             return self.on_declare_failed(index, &Fault::new(Kind::Unavailable, text), now);
         }
 
@@ -116,6 +116,16 @@ impl<P: Content> Core<P> {
             Destination::Delay(_) | Destination::Reply(_) | Destination::Results(_) => false,
         };
         is_named_by_user && route.known.has_other_owner(work)
+    }
+
+    /// Explains the wait for the owner of the queue of `self.routes[index]`. Only workers publish dead letters.
+    pub(super) fn describe_wait(&self, index: usize) -> String {
+        let route = &self.routes[index];
+        let wait = describe_wait_for_owner(&route.queue);
+        match route.actual {
+            Destination::Dead(_) => format!("{wait}; {END_OF_WAIT}"),
+            _ => wait,
+        }
     }
 
     /// Handles the reply to the declare request `number`.

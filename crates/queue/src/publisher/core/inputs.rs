@@ -6,7 +6,7 @@ use super::io::{Content, DeclaredBy, Input, Message, Notice, PublisherAction, Sc
 use super::route::{QueueState, WORK_ROUTE, initial_state};
 use super::throttle::Refusal;
 use super::{Core, confirmed, refusals, withdrawn};
-use crate::queues::{Bounds, Declare, Destination, Overflow, describe_wait_for_owner};
+use crate::queues::{Bounds, Declare, Destination, Overflow};
 use std::time::Instant;
 use wq_amqp::{Confirm, PublishEvent};
 use wq_base::{Fault, Kind};
@@ -356,7 +356,7 @@ impl<P: Content> Core<P> {
     /// shows that the queue may have been deleted.
     fn prepare_redeclaration(&mut self, index: usize, reason: &str, now: Instant) {
         let refusal = if self.has_other_owner(index) {
-            Refusal::Undeclared(describe_wait_for_owner(&self.routes[index].queue))
+            Refusal::Undeclared(self.describe_wait(index))
         } else {
             Refusal::Unroutable(reason.to_owned())
         };
