@@ -31,6 +31,11 @@ def publish(exchange, key, *bodies):
         channel.basic_publish(exchange, key, body, properties, mandatory=True)
 
 
+def publish_bare(name, body):
+    """Publishes a message without any property."""
+    channel.basic_publish("", name, body, mandatory=True)
+
+
 def reject(name):
     delivery, _, _ = channel.basic_get(name)
     channel.basic_reject(delivery.delivery_tag, requeue=False)

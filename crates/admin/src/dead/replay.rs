@@ -13,7 +13,7 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant, SystemTime};
 use wq_amqp::AckToken;
 use wq_base::output::Report;
-use wq_base::{Fault, Kind, counted, is_interrupted};
+use wq_base::{Fault, Kind, counted, is_interrupted, quoted};
 use wq_queue::publisher::core::{
     Core, DeclaredBy, Input, Message, Notice, PublishOutcome, Scope, Sent, Size,
 };
@@ -59,6 +59,26 @@ pub(crate) fn replay(
     let unfinished = core.take_unfinished().into_iter();
     let unconfirmed = unfinished.filter(|(_, _, sent)| *sent == Sent::Perhaps);
     replay.finish(selection, publish_result, unconfirmed.count() as u64)
+}
+
+/// Builds the error for a `task` that can never fit into the work queue, with a way to run it.
+fn too_large(task: &Task, config: &Config) -> Fault {
+    let (way, line) = if task.id().is_empty() {
+        // Only an ID selects a single letter.
+        let work = &config.queue.name;
+        let line = work.dead_letter_hint(&config.dead_letters, "dead list --bodies");
+        ("pass its body from this list to your command", line)
+    } else {
+        let source = config.dead_letters.as_option("--dead-letter-queue");
+        let id = quoted(task.id().as_bytes());
+        let line = format!("worker dead replay -q <OTHER> {source} --id={id}");
+        ("move it to another queue, and start a worker there", line)
+    };
+
+    let text = format!(
+        "tasks that are larger than the queue's `x-max-length-bytes` stay dead letters; to run such a task, {way}:"
+    );
+    Fault::new(Kind::NotAccepted, text).with_commands(vec![line])
 }
 
 fn publisher_config(work: WorkQueue) -> publishing::Config {
@@ -183,10 +203,9 @@ impl<'a> Replay<'a> {
             }
             Admission::Later => self.held = Some(payload),
             Admission::Never => {
-                let text =
-                    "tasks that are larger than the queue's `x-max-length-bytes` stay dead letters";
+                let config = self.config;
                 self.fault
-                    .get_or_insert(Fault::new(Kind::NotAccepted, text));
+                    .get_or_insert_with(|| too_large(&payload.task, config));
             }
         }
     }

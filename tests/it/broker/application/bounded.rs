@@ -12,11 +12,18 @@ $ app queue $Q $TYPE x-max-length-bytes=1000 && app queue $Q.dead
 $ app publish '' $Q.dead $(printf %01001d 0) $(printf '%0330d ' 1 2 3 4 5 6) && worker dead replay
 [exit 75]
 $ worker --max-tasks 6 -- sh -c 'expr $0 + 0 >> ran' {} > /dev/null & app holds $Q 0
-$ worker dead replay 2>&1
+$ worker dead replay 2>&1 | tee said
 …larger than the queue's `x-max-length-bytes`…
 [exit 75]
 $ wait $! && app holds $Q.dead 1 && sort ran | xargs
 1 2 3 4 5 6
+$ eval $(grep OTHER said | sed s/'<OTHER>'/$Q-large/) && worker -q $Q-large --quiet --max-tasks 1 -- wc -c
+1001
+$ app holds $Q.dead 0 && worker delete --yes -q $Q-large
+$ app publish_bare $Q.dead $(printf %01002d 0) && worker dead replay 2> said
+[exit 75]
+$ eval $(tail -n 1 said) | wc -L
+1002
 ",
     );
 }
