@@ -67,6 +67,29 @@ fn inputs_take_turns_on_a_small_disk_and_one_that_fits_nowhere_fails_alone() {
 
 #[test]
 #[ignore = "needs sshd"]
+fn an_added_host_says_once_that_an_input_is_too_large_for_it() {
+    let Some(fleet) = fleet_of(&[("roomy", "100m"), ("tiny", "200k")]) else {
+        return;
+    };
+    fleet.script(
+        "job",
+        "touch $BOARD/started; until [ -e $BOARD/go ]; do sleep 0.02; done",
+    );
+    let run = fleet.start("run -S roomy -j 1 -p 1 --transfer ./job ::: 1 2 3 4");
+    fleet.wait_for_post("started");
+
+    let mut added = fleet.start("--job last -S tiny");
+    let warning = added.message("tiny: an input needs 400.00 kB");
+    assert!(warning.contains("has room for 20"), "{warning}");
+
+    fleet.post("go");
+    run.ended().expect(0).says("4 done");
+    let ended = added.ended().expect(0);
+    assert_eq!(ended.stderr.matches("an input needs").count(), 1, "{ended}");
+}
+
+#[test]
+#[ignore = "needs sshd"]
 fn a_command_that_says_no_space_does_not_drive_out_a_host_with_room() {
     let Some(fleet) = fleet_of(&[("a", "100m")]) else {
         return;

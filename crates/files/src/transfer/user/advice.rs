@@ -6,6 +6,7 @@ use crate::output_file::{ExtraFiles, Warning, enumerated};
 use crate::transfer::missing::Journey;
 use crate::transfer::missing::NO_SUCH_FILE;
 use crate::transfer::names::{self, below_directory};
+use indicatif::DecimalBytes;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use wq_base::output::Report;
@@ -134,6 +135,17 @@ impl Advice {
         if self.count("disk") == 1 {
             self.report.warn(&format!(
                 "{host}: its disk has too little room for the next input; waiting up to a minute"
+            ));
+        }
+    }
+
+    /// Says why an input that needs more than the `room` of the added `host` may wait for ever.
+    pub(super) fn on_misfit(&mut self, host: &str, need: u64, room: u64) {
+        if self.count("misfit") == 1 {
+            let [need, room] = [need, room].map(DecimalBytes);
+            self.report.warn_always(&format!(
+                "{host}: an input needs {need}, but the disk has room for {room}, so the input waits for a larger host; \
+                 if the job has none, add one"
             ));
         }
     }

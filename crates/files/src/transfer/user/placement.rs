@@ -22,7 +22,13 @@ impl Exchange<'_> {
         while self.stream.is_open() {
             match self.admission_or_pause(ticket) {
                 Admission::Send => return Ok(Reply::Run(size)),
-                Admission::Elsewhere => return Ok(Reply::Elsewhere),
+                Admission::Elsewhere => {
+                    let misfit = lock(&self.server.dispatch).misfit_of_added_host(ticket);
+                    if let Some((need, room)) = misfit {
+                        self.server.advice().on_misfit(&self.files.host, need, room);
+                    }
+                    return Ok(Reply::Elsewhere);
+                }
                 Admission::TooLarge(room) => {
                     return Ok(Reply::Impossible(describe_misfit(size, room)));
                 }

@@ -128,6 +128,16 @@ impl Dispatch {
         }
     }
 
+    /// Returns the room that the input of `ticket` needs and the most room of its host, if that host was added to the job
+    /// and is too small. The call that has added the host cannot tell whether the input fits anywhere else.
+    pub(crate) fn misfit_of_added_host(&self, ticket: Ticket) -> Option<(u64, u64)> {
+        let (host, input) = self.find(ticket)?;
+        let need = self.need(input);
+
+        let is_added = matches!(self.other_hosts, OtherHosts::Unknown);
+        (is_added && need > host.best_room).then_some((need, host.best_room))
+    }
+
     /// Notes that the command of `ticket` has run out of room. Returns whether some host can give it more.
     pub(crate) fn grant_more_room(&mut self, ticket: Ticket, now: Instant) -> bool {
         let Some((host, input)) = self.find(ticket) else {
