@@ -26,11 +26,12 @@ const OTHER_NUMBERS: [&str; 5] = [
     "x-queue-version",
     "x-quorum-initial-group-size",
 ];
-const TEXTS: [&str; 5] = [
+const TEXTS: [&str; 6] = [
     OVERFLOW,
     "x-dead-letter-exchange",
     "x-dead-letter-routing-key",
     "x-dead-letter-strategy",
+    "x-member-placement-tag",
     "x-queue-mode",
 ];
 const FLAGS: [&str; 1] = ["x-single-active-consumer"];

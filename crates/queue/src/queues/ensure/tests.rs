@@ -118,6 +118,16 @@ fn a_value_that_is_cut_off_ends_the_search_with_an_unknown_type() {
 }
 
 #[test]
+fn a_placement_tag_hides_no_limit() {
+    let tag = differs("x-member-placement-tag", "zone");
+    let replies = vec![Ok(()), tag, differs("x-max-length", "5"), Ok(())];
+
+    let known = request(&Destination::Work, replies).1.unwrap();
+    assert_eq!(known.drops_beyond(), Some(5));
+    assert!(!known.has_unknown_arguments);
+}
+
+#[test]
 fn any_argument_but_the_type_rules_out_prefetching() {
     for (argument, value, is_allowed) in [
         ("x-queue-type", "quorum", true),
