@@ -90,6 +90,35 @@ fn an_added_host_says_once_that_an_input_is_too_large_for_it() {
 
 #[test]
 #[ignore = "needs sshd"]
+fn a_silent_host_is_lost_as_soon_as_its_ssh_is_ended() {
+    let Some(fleet) = fleet_of(&[("roomy", "100m"), ("tiny", "200k")]) else {
+        return;
+    };
+    fleet.script(
+        "job",
+        "touch $BOARD/started; until [ -e $BOARD/go ]; do sleep 0.02; done",
+    );
+    let mut run = fleet.start("run -S roomy,tiny -j 1 --transfer ./job ::: 1 2 3 4");
+    fleet.wait_for_post("started");
+    fleet.link("roomy").to_user.stall_after(0);
+    run.message("roomy: silent");
+
+    // The directory is in the arguments of this fleet's ssh only.
+    let directory = fleet.hosts.path("");
+    fleet.sh(&format!(
+        "pkill -f 'ssh .*{}.* -- [r]oomy '",
+        directory.display()
+    ));
+    let loss = run.message("roomy: lost");
+    assert!(!loss.contains("no response"), "{loss}");
+
+    fleet.link("roomy").to_user.release();
+    fleet.post("go");
+    run.ended().expect(0).says("4 done");
+}
+
+#[test]
+#[ignore = "needs sshd"]
 fn a_command_that_says_no_space_does_not_drive_out_a_host_with_room() {
     let Some(fleet) = fleet_of(&[("a", "100m")]) else {
         return;
