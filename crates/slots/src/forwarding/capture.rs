@@ -11,7 +11,7 @@ use crate::run_output::{CommandOutput, OutputStream, RunOutput};
 use crate::{DeliveredTask, ExitStatus};
 use std::borrow::Cow;
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use wq_base::lock;
 use wq_base::output::Tagger;
 use wq_base::stderr::{last_bytes, shorten};
@@ -210,12 +210,14 @@ impl<'a> Capture<'a> {
             return stream.write(bytes);
         };
 
-        // A file has no reader to wait for, and other workers could append their output between two pieces.
-        if stream.is_regular_file() {
-            return stream.write(bytes);
-        }
-
-        let stopped = stops.measure(bytes, |piece| stream.write(piece))?;
+        // Other workers could append their output to a file between two pieces.
+        let stopped = if stream.is_regular_file() {
+            let started = Instant::now();
+            stream.write(bytes)?;
+            stops.excuse(started.elapsed())
+        } else {
+            stops.measure(bytes, |piece| stream.write(piece))?
+        };
         *lock(&self.control.blocked) += stopped;
         Ok(())
     }

@@ -62,7 +62,7 @@ impl ReaderStops {
     }
 
     /// Returns how much of the `wait` for one piece does not count towards `--timeout`.
-    fn excuse(&mut self, wait: Duration) -> Duration {
+    pub(super) fn excuse(&mut self, wait: Duration) -> Duration {
         if wait >= LONG_STOP {
             return wait;
         }
