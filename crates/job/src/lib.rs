@@ -19,6 +19,7 @@
 //! - `power_cut` repairs a job's output file after its machine went down.
 //! - `listing` checks the inputs whose files a host asks for.
 //! - `whole_line` rebuilds the command line that continues a job with its list.
+//! - `shown_command` keeps a job's command out of logs.
 //! - `list` prints the jobs, and `cleanup` deletes them.
 
 pub mod broker;
@@ -33,5 +34,6 @@ pub mod outputs;
 pub mod power_cut;
 pub mod progress;
 pub mod record;
+pub mod shown_command;
 pub mod store;
 mod whole_line;

@@ -3,6 +3,7 @@
 use super::broker::{Broker, admin_config, with_connection};
 use super::destination::instead_of_log;
 use super::progress::figures::{Figures, INCOMPLETE, JobStatus};
+use super::shown_command::PLACEHOLDER;
 use super::store::Job;
 use std::path::PathBuf;
 use wq_admin as admin;
@@ -92,6 +93,12 @@ pub fn with_caveats(line: &str, job: &Job, broker: &Broker) -> Vec<String> {
     if let Some(placeholder) = placeholders.find(|placeholder| line.contains(placeholder)) {
         lines.push(format!(
             "replace {placeholder} with the job's whole list, which the job does not keep"
+        ));
+    }
+
+    if line.contains(PLACEHOLDER) {
+        lines.push(format!(
+            "replace {PLACEHOLDER} with the job's command, or run the same line as before"
         ));
     }
 

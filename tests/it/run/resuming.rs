@@ -31,9 +31,7 @@ fn an_interrupted_job_continues_where_it_was() {
         .worker("run --resume -j 3")
         .expect(0)
         .has_done_in_all(4);
-    resumed.says(&format!(
-        "resuming job {name}: --backoff=1ms --concurrency=3 sh -c"
-    ));
+    resumed.says(&format!("resuming job {name}\n"));
     assert_eq!(user.ran(), "a b c d slow");
     user.worker(&format!("run --resume {name}"))
         .expect(0)

@@ -3,7 +3,7 @@
 use super::{jobs_elsewhere, on_other_machine};
 use crate::broker::Broker;
 use crate::progress::figures::INCOMPLETE;
-use crate::record::word::display;
+use crate::shown_command::after_colon;
 use crate::store::Job;
 use std::io::{self, IsTerminal as _};
 use std::thread;
@@ -225,10 +225,10 @@ fn wait_and_count_leftovers(
 /// interrupt.
 pub fn announce_old_job(job: &Job, newer: &QueueName, report: &Report) {
     report.warn_always(&format!(
-        "job {newer} has finished; going back to job {}, started {} ago: {}",
+        "job {newer} has finished; going back to job {}, started {} ago{}",
         job.name,
         compact(job.record.age()),
-        display(&job.record.command)
+        after_colon(&job.record.command)
     ));
 
     if io::stderr().is_terminal() {

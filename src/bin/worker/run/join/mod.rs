@@ -17,8 +17,8 @@ use wq_job::broker::{Broker, admin_config};
 use wq_job::directory::exec_in_directory;
 use wq_job::lookup::{announce, find_job, no_job};
 use wq_job::progress::added_workers::AddedWorkers;
-use wq_job::record::word::display;
 use wq_job::record::work::Work;
+use wq_job::shown_command::after_colon;
 use wq_job::store::Job;
 use wq_options::name::{Name, is_one_of};
 use wq_options::scope::{Scope, within};
@@ -147,9 +147,9 @@ fn work_on(
 
 fn announce_arrival(job: &Job, report: &Report) {
     report.note(&format!(
-        "joining job {}: {}",
+        "joining job {}{}",
         job.name,
-        display(&job.record.command)
+        after_colon(&job.record.command)
     ));
     report.note(
         "the output of this worker's inputs is printed here, and not by the job's `worker run`",

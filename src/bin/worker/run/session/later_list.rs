@@ -22,7 +22,7 @@ use wq_job::progress::added_workers::AddedWorkers;
 use wq_job::progress::other_workers::{Others, is_in_history};
 use wq_job::record::Record;
 use wq_job::record::transition::Transition;
-use wq_job::record::word::display;
+use wq_job::shown_command::after_colon;
 use wq_job::store::lock::LineLock;
 use wq_job::store::{Job, Lock};
 use wq_ledger::Entry;
@@ -152,9 +152,9 @@ impl LaterList {
     fn announce(&self, report: &Report) {
         self.job.name.hint_as_job();
         report.note(&format!(
-            "resuming job {}: {}",
+            "resuming job {}{}",
             self.job.name,
-            display(&self.line.command)
+            after_colon(&self.line.command)
         ));
     }
 

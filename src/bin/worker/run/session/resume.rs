@@ -23,6 +23,7 @@ use wq_job::record::place::Place;
 use wq_job::record::transition::{Correction, Transition};
 use wq_job::record::word::display;
 use wq_job::record::work::Work;
+use wq_job::shown_command::after_colon;
 use wq_job::store::{Job, Lock};
 use wq_job::{destination, power_cut};
 use wq_observer::observe::Leftovers;
@@ -218,7 +219,7 @@ fn announce(job: &Job, work: &Work, report: &Report) {
     shown.set_work(work.clone());
 
     let line = [shown.typed_options(), shown.command].concat();
-    report.note(&format!("resuming job {}: {}", job.name, display(&line)));
+    report.note(&format!("resuming job {}{}", job.name, after_colon(&line)));
 }
 
 fn warn_about_changed_list(job: &Job, broker: &Broker, report: &Report) {
@@ -257,8 +258,8 @@ fn warn_about_changed_link(job: &Job, report: &Report) {
 fn report_done(job: &Job, leftovers: Leftovers, broker: &Broker, report: &Report) {
     let name = &job.name;
     report.note(&format!(
-        "job {name} is done: {}",
-        display(&job.record.command)
+        "job {name} is done{}",
+        after_colon(&job.record.command)
     ));
 
     let added = leftovers.tasks + leftovers.dead;

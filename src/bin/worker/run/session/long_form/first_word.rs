@@ -9,6 +9,7 @@ use wq_base::{Fault, Kind};
 use wq_job::lookup;
 use wq_job::record::source::is_separator;
 use wq_job::record::word::{Word, display};
+use wq_job::shown_command::shown;
 use wq_queue::queues::QueueName;
 
 /// Programs whose first argument is usually another program. A version may follow the name.
@@ -79,7 +80,7 @@ pub fn warning(request: &RunRequest) -> Option<String> {
 fn line_with_name(request: &RunRequest) -> Option<(QueueName, String)> {
     let first = request.words.first().filter(|_| request.name.is_none())?;
     let is_plain = |c: char| c.is_alphanumeric() || "-_.".contains(c);
-    let name = first
+    let name: QueueName = first
         .to_str()
         .filter(|word| word.chars().all(is_plain))?
         .parse()
@@ -98,5 +99,9 @@ fn line_with_name(request: &RunRequest) -> Option<(QueueName, String)> {
 
     let words: Vec<Word> = typed.into_iter().map(Word::from).collect();
     let lists = lists.map_or("", |_| " ::: <INPUTS>");
-    Some((name, format!("worker {}{lists}", display(&words))))
+    let line = match shown(&words) {
+        Some(words) => format!("worker {words}{lists}"),
+        None => format!("the same line with --resume {}", name.as_option("-q")),
+    };
+    Some((name, line))
 }

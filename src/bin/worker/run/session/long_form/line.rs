@@ -10,7 +10,7 @@ use wq_base::{Fault, escape};
 use wq_job::lookup::{self, Reach};
 use wq_job::record::Record;
 use wq_job::record::source::Source;
-use wq_job::record::word::display;
+use wq_job::shown_command::shown;
 use wq_job::store::Job;
 use wq_options::name::{Name, is_among, is_internal, is_one_of};
 use wq_queue::queues::QueueName;
@@ -104,10 +104,10 @@ pub fn compare_lines(
     let old = &job.record;
 
     if old.command != line.command {
-        report.note(&format!(
-            "the command of job {name} changes; it was: {}",
-            display(&old.command)
-        ));
+        report.note(&match shown(&old.command) {
+            Some(command) => format!("the command of job {name} changes; it was: {command}"),
+            None => format!("the command of job {name} changes"),
+        });
     } else if has_work && old.end.is_none() {
         // Check the environment, because the user may have pasted a suggested `--resume` command into a shell that
         // lacks the job's variables or functions.

@@ -10,6 +10,7 @@ use wq_base::{Fault, Kind, counted};
 use wq_job::broker::Broker;
 use wq_job::progress::figures::DOUBTFUL;
 use wq_job::record::word::{Word, display};
+use wq_job::shown_command::in_parentheses;
 use wq_job::store::Job;
 use wq_job::store::lock::separate_job_tip;
 use wq_ledger::Totals;
@@ -105,8 +106,8 @@ pub fn explain(similarity: Similarity, job: &Job, is_continued: bool) -> Explana
             "job {name} has reached this directory through a link or with --workdir; {advice} {add_name}"
         )),
         Similarity::Edited => Some(format!(
-            "job {name} has nearly the same command ({}); {advice} {add_name}",
-            display(&job.record.command)
+            "job {name} has nearly the same command{}; {advice} {add_name}",
+            in_parentheses(&job.record.command)
         )),
         Similarity::Moved => Some(format!(
             "job {name} has run the same command in {}; if that directory has moved here, interrupt this run and {add_name}",
@@ -188,10 +189,10 @@ pub fn older_jobs(latest: &Job) -> String {
 /// Returns the note that a new job starts, for a user who may have meant to correct the command of `job`.
 pub fn may_correct(job: &Job) -> String {
     format!(
-        "starting a new job; if this line corrects job {} ({}), give {} to skip the inputs that have succeeded in that \
+        "starting a new job; if this line corrects job {}{}, give {} to skip the inputs that have succeeded in that \
          job",
         job.name,
-        display(&job.record.command),
+        in_parentheses(&job.record.command),
         job.name.as_option("-q")
     )
 }

@@ -18,6 +18,7 @@ use wq_job::destination::current_redirection;
 use wq_job::record::Record;
 use wq_job::record::source::Source;
 use wq_job::record::word::{Word, display};
+use wq_job::shown_command::{PLACEHOLDER, shown};
 use wq_job::store::Job;
 use wq_ledger::matching::Match;
 use wq_options::name::Name;
@@ -396,7 +397,7 @@ impl Remedy {
                 "{} {} {}",
                 broker.hint("run"),
                 display(&options),
-                display(&line.command)
+                shown(&line.command).as_deref().unwrap_or(PLACEHOLDER)
             ),
             has_output: line.output().is_some(),
             listing: job.file(LISTING),
