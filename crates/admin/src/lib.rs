@@ -34,7 +34,7 @@ pub use dead::{
 };
 pub use delete::delete_if_empty;
 pub use history_view::{Filter, Period, attempts, awaiting_retry};
-pub use status::{ProgressDisplay, columns, terminal_size};
+pub use status::{ProgressDisplay, ProgressLog, columns, terminal_size};
 pub use steer::Steering;
 pub use wq_observer::completion::core::OnUnknown;
 

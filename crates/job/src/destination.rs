@@ -2,12 +2,13 @@
 
 use super::record::word::{Word, display};
 use super::store::Job;
-use rustix::fs::{OFlags, fcntl_getfl, fstat};
+use rustix::fs::{OFlags, fcntl_getfl};
 use serde::{Deserialize, Serialize};
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::{fs, io};
+use wq_base::output::log_line::is_stdout_in_log;
 use wq_base::output::{Report, is_stdout_piped, stdout_file};
 use wq_base::{counted, quoted, replace_file};
 use wq_ledger::Totals;
@@ -156,11 +157,8 @@ pub fn remember(job: &Job, totals: Totals) {
 
 /// Warns if repeating the command line would truncate the file to which stdout is redirected.
 pub fn warn_about_overwriting(report: &Report) {
-    let identity = |stat: rustix::fs::Stat| (stat.st_dev, stat.st_ino);
     // If stderr goes to the same file as stdout, the file is a log rather than a result, and needs no warning.
-    let is_log = fstat(io::stdout()).map(identity) == fstat(io::stderr()).map(identity);
-
-    if stdout_file().is_some() && !is_stdout_appended() && !is_log {
+    if stdout_file().is_some() && !is_stdout_appended() && !is_stdout_in_log() {
         report.warn_always(
             "repeating this command line would empty the file after `>`, and print only the remaining output; append \
              with `>>`",

@@ -36,6 +36,7 @@ pub enum Name {
     Output,
     PassUrl,
     ProcessSlotVar,
+    Progress,
     Queue,
     QueueType,
     Replace,

@@ -34,7 +34,7 @@ const SCOPES: [(Scope, &str); 9] = [
     ),
     (
         Scope::Nothing,
-        "resume joblog no-run-if-empty bar trc return cleanup until-done fail history",
+        "resume joblog no-run-if-empty progress will-cite trc return cleanup until-done fail history",
     ),
 ];
 

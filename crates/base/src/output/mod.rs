@@ -2,6 +2,7 @@
 
 mod buffer;
 mod color;
+pub mod log_line;
 pub mod marked;
 pub mod progress;
 mod report;

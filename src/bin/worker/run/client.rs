@@ -8,6 +8,7 @@ use wq_base::output::Report;
 use wq_base::{Fault, Scheme, WhenInterrupted, request_stop};
 use wq_job::broker::{Broker, chooses_private};
 use wq_options::GivenOption;
+use wq_options::name::Name;
 use wq_private_broker as private;
 
 /// The minimum time for which a failed request is retried on the private broker (the RabbitMQ server that this program
@@ -19,6 +20,8 @@ pub struct BrokerClient {
     /// Monitors the private broker (the RabbitMQ server that this program starts itself) while a job runs on it.
     pub watch: Option<private::Watch>,
     pub options: BrokerOptions,
+    /// Whether the call has `--progress`.
+    pub logs_progress: bool,
     connection_name: String,
 }
 
@@ -77,6 +80,7 @@ impl BrokerClient {
             broker: Broker::new(given_url(common).as_deref(), given, report)?,
             watch: None,
             options: BrokerOptions::new(given, url)?,
+            logs_progress: Name::Progress.is_in(given),
             connection_name: format!("worker {}", report.worker_id()),
         })
     }

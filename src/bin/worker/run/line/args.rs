@@ -86,9 +86,13 @@ pub struct RunArgs {
     #[arg(long)]
     cleanup: bool,
 
+    /// If stderr is no terminal, print a line of progress there each minute
+    #[arg(long, aliases = ["bar", "eta"], action = ArgAction::Count)]
+    progress: u8,
+
     /// Options of GNU parallel that change nothing here
-    #[arg(long, aliases = ["eta", "progress", "will-cite", "no-notice", "gnu"], action = ArgAction::Count)]
-    bar: u8,
+    #[arg(long, aliases = ["no-notice", "gnu"], action = ArgAction::Count)]
+    will_cite: u8,
 
     #[arg(skip)]
     pub given: Vec<GivenOption>,

@@ -112,7 +112,7 @@ mod tests {
     use clap::Args as _;
 
     /// The options that the help omits, because they change nothing in a run.
-    const UNLISTED: &str = "no-run-if-empty bar until-done fail history generate generate-to";
+    const UNLISTED: &str = "no-run-if-empty will-cite until-done fail history generate generate-to";
 
     #[test]
     fn each_option_that_applies_is_listed_once() {

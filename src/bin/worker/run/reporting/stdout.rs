@@ -3,7 +3,7 @@
 use rustix::event::PollFlags;
 use std::fs::File;
 use std::io::{self, Read, Seek as _, SeekFrom, Write};
-use wq_base::output::{Report, SpillBuffer, stdout_file};
+use wq_base::output::{Report, SpillBuffer, log_line, stdout_file};
 use wq_base::stdio::{self, Blocking};
 use wq_ledger::format::Size;
 
@@ -17,6 +17,7 @@ impl Write for Stdout {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let write = |stdout: &mut io::Stdout| Ok(rustix::io::write(stdout, bytes)?);
         let count = Blocking(io::stdout()).when_ready(PollFlags::OUT, write)?;
+        log_line::note_write(io::stdout(), &bytes[..count]);
         self.written += count as u64;
         Ok(count)
     }
@@ -56,7 +57,11 @@ pub fn print_stderr(report: &Report, text: &SpillBuffer) {
         let is_meter = text.ends_with_return();
         let _ = report
             .bar()
-            .print_output(Blocking(io::stderr()), is_meter, |to| text.copy_to(to));
+            .print_output(Blocking(io::stderr()), is_meter, |to| {
+                // The lock keeps a progress line out of the text.
+                let _lock = io::stderr().lock();
+                text.copy_to(to)
+            });
     }
 }
 

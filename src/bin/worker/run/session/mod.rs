@@ -41,7 +41,7 @@ use signals::Signals;
 use sink::LedgerSink;
 use std::io::{self, IsTerminal as _};
 use std::time::{Duration, Instant};
-use wq_admin::{self as admin, ProgressDisplay};
+use wq_admin::{self as admin, ProgressDisplay, ProgressLog};
 use wq_amqp::Connection;
 use wq_amqp::connector::{Connector, RetryFor};
 use wq_base::output::Report;
@@ -121,10 +121,11 @@ impl<'a> Session<'a> {
         let sink = self.open_ledger(&options, &origin, joblog, report)?;
 
         let progress = self.show_progress(&options, feed.as_ref(), report)?;
+        let progress_log = self.log_progress(report)?;
         self.record_start();
         let sending = self.start_sending(feed.zip(digests), &options, &origin, &sink, report)?;
         let worked = self.work(&options.worker, sending.as_ref(), &sink, report);
-        drop(progress);
+        drop((progress, progress_log));
 
         let (stop, errors) = self.wind_down(worked, sending, &sink, report);
         let conclusion = self.into_conclusion(&stop, errors, sink)?;
@@ -193,16 +194,27 @@ impl<'a> Session<'a> {
         feed: Option<&Feed>,
         report: &Report,
     ) -> Result<Option<ProgressDisplay>, Fault> {
-        let connector = self
-            .client
-            .connector(admin::RETRY_FOR, &self.signals.first, None)?;
-        let config = admin_config(&connector, &self.job.name)?;
-
+        let config = self.progress_config()?;
         if feed.is_some_and(Feed::is_typed) {
             return Ok(None);
         }
         let has_hosts = options.worker.has_hosts();
         Ok(ProgressDisplay::start(config, has_hosts, report))
+    }
+
+    /// Starts the lines of `--progress`, if the call has that option.
+    fn log_progress(&self, report: &Report) -> Result<Option<ProgressLog>, Fault> {
+        if !self.client.logs_progress {
+            return Ok(None);
+        }
+        Ok(ProgressLog::start(self.progress_config()?, report))
+    }
+
+    fn progress_config(&self) -> Result<admin::Config, Fault> {
+        let connector = self
+            .client
+            .connector(admin::RETRY_FOR, &self.signals.first, None)?;
+        admin_config(&connector, &self.job.name)
     }
 
     /// Stores in the job's record that a run has started, and which file is its stdout. This also stores "it was
