@@ -4,14 +4,15 @@ use super::record::word::{Word, display};
 use super::store::Job;
 use rustix::fs::{OFlags, fcntl_getfl};
 use serde::{Deserialize, Serialize};
-use std::io::IsTerminal as _;
+use std::io::{IsTerminal as _, Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
-use std::{fs, io};
+use std::{env, fs, io};
 use wq_base::output::log_line::is_stdout_in_log;
 use wq_base::output::{Report, is_stdout_piped, stdout_file};
 use wq_base::{counted, quoted, replace_file};
 use wq_ledger::Totals;
+use wq_ledger::matching::digest_of;
 
 const FILE: &str = "stdout.json";
 
@@ -35,6 +36,37 @@ struct Output {
     /// Whether stdout was opened for appending, as with `>>`.
     #[serde(default)]
     is_appended: bool,
+    /// Recognises the first output in a file. Release 1.1.0 and earlier have not stored it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    sample: Option<Sample>,
+}
+
+/// The hash of the bytes before the position `end` of a file.
+#[derive(Deserialize, PartialEq, Serialize)]
+struct Sample {
+    end: u64,
+    hash: Vec<u8>,
+}
+
+impl Sample {
+    const SIZE: u64 = 256;
+
+    /// Takes the sample from the file at `path`, or from as much as the file has of those bytes.
+    fn of(path: &Path, end: u64) -> io::Result<Self> {
+        let start = end.saturating_sub(Self::SIZE);
+        let mut file = fs::File::open(path)?;
+        file.seek(SeekFrom::Start(start))?;
+
+        let mut bytes = Vec::new();
+        file.take(end - start).read_to_end(&mut bytes)?;
+        let hash = digest_of(&bytes).to_vec();
+        Ok(Self { end, hash })
+    }
+
+    fn of_stdout() -> Option<Self> {
+        let end = stdout_file()?.metadata().ok()?.len();
+        Self::of(&stdout_path()?, end).ok()
+    }
 }
 
 impl Output {
@@ -53,6 +85,20 @@ impl Output {
             }
             Destination::Pipe => true,
             Destination::Terminal | Destination::Other => false,
+        }
+    }
+
+    /// Whether Slurm has emptied the file when it requeued the batch job. The batch script may have written to the file
+    /// since then, so its size says nothing.
+    fn was_emptied_by_requeue(&self) -> bool {
+        let (Destination::File(path), Some(_)) = (&self.to, env::var_os("SLURM_RESTART_COUNT"))
+        else {
+            return false;
+        };
+
+        match &self.sample {
+            Some(old) => Sample::of(&path.to_path(), old.end).is_ok_and(|new| new != *old),
+            None => self.may_be_lost(),
         }
     }
 
@@ -111,18 +157,27 @@ fn warn_about_lost_output(job: &Job, totals: Totals, report: &Report) {
         return;
     };
     let printed_there = output.inputs_printed(totals);
-    if printed_there == 0 || !output.may_be_lost() {
+    let is_requeued = output.was_emptied_by_requeue();
+    if printed_there == 0 || !(is_requeued || output.may_be_lost()) {
         return;
     }
 
     let inputs = counted(printed_there, "finished input");
-    match &output.to {
-        // `>>` never truncates a file, so an appended file was emptied by something else, such as log rotation.
-        Destination::File(path) if !output.was_last_opened_to_append() => report.warn_always(&format!(
+    let warn_of_emptied = |path: &Word, advice: &str| {
+        report.warn_always(&format!(
             "{} has been emptied, so the output of {inputs} is gone, and finished inputs do not run again; \
-             next time, append with `>>`",
+             next time, {advice}",
             display(std::slice::from_ref(path))
-        )),
+        ));
+    };
+    match &output.to {
+        Destination::File(path) if !output.was_last_opened_to_append() => {
+            warn_of_emptied(path, "append with `>>`");
+        }
+        // `>>` never truncates a file. Slurm does, and so does log rotation, which needs no warning.
+        Destination::File(path) if is_requeued => {
+            warn_of_emptied(path, "give sbatch --open-mode=append");
+        }
         Destination::Pipe if job.record.end.is_none() => report.warn(&format!(
             "the output of {inputs} went to a pipe, and is not printed again; it is lost unless the program after \
              the pipe has saved it"
@@ -134,8 +189,8 @@ fn warn_about_lost_output(job: &Job, totals: Totals, report: &Report) {
     let _ = fs::remove_file(job.file(FILE));
 }
 
-/// Records where this process's stdout goes, in a file in the state directory of `job`. Errors are ignored, because the
-/// information is used only in messages to the user.
+/// Records where this process has just printed its first output, in a file in the state directory of `job`. Errors are
+/// ignored, because the information is used only in messages to the user.
 pub fn remember(job: &Job, totals: Totals) {
     let to = Destination::of_stdout();
     let is_appended = is_stdout_appended();
@@ -150,6 +205,7 @@ pub fn remember(job: &Job, totals: Totals) {
         to,
         after,
         is_appended,
+        sample: Sample::of_stdout(),
     };
     let json = serde_json::to_vec(&output).unwrap_or_default();
     let _ = replace_file(&job.file(FILE), &json);
@@ -190,7 +246,7 @@ pub fn current_redirection() -> String {
 }
 
 fn appending_to(path: &Path) -> String {
-    let directory = std::env::current_dir().unwrap_or_default();
+    let directory = env::current_dir().unwrap_or_default();
     let name = path.strip_prefix(directory).unwrap_or(path);
     format!(" >> {}", quoted(name.as_os_str().as_encoded_bytes()))
 }

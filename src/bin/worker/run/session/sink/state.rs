@@ -347,13 +347,13 @@ impl State {
     /// Prints `output`, and returns whether its stdout was written.
     fn print(&mut self, output: &Output) -> bool {
         if !output.stdout.is_empty() {
-            self.before_output();
             let is_meter = output.stdout.ends_with_return();
             let print = || stdout::print(&self.report, is_meter, |to| output.stdout.copy_to(to));
             if let Err(error) = self.room.retry_stdout(print) {
                 self.lose_stdout(&error);
                 return false;
             }
+            self.after_output();
         }
 
         stdout::print_stderr(&self.report, &output.stderr);
@@ -363,10 +363,6 @@ impl State {
     pub(super) fn print_due(&mut self) -> io::Result<()> {
         while let Some((position, ending)) = self.ledger.next_due() {
             let size = self.journal.held(position)?.1;
-            if size.total > size.stderr {
-                self.before_output();
-            }
-
             let printed = self.room.retry_stdout(|| {
                 let (mut output, size) = self.journal.held(position)?;
                 stdout::print_held(&self.report, &mut output, size)
@@ -374,6 +370,9 @@ impl State {
             if let Err(error) = printed {
                 self.lose_stdout(&error);
                 break;
+            }
+            if size.total > size.stderr {
+                self.after_output();
             }
 
             self.count_partial_output(position, ending, size.total > size.stderr);
@@ -400,7 +399,7 @@ impl State {
         }
     }
 
-    fn before_output(&mut self) {
+    fn after_output(&mut self) {
         if self.has_printed {
             return;
         }
