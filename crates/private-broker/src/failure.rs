@@ -31,6 +31,9 @@ const OTHER_CAUSES: [&str; 9] = [
     "Terminated",
 ];
 
+const KILLED_BY_SLURM: &str = "was killed, probably because Slurm has ended another job on this node, which had started \
+    the broker; to avoid that, give each job its own XDG_STATE_HOME";
+
 /// Returns a sentence that explains why the broker has died after a successful start.
 pub(super) fn explain_exit(directory: &Path, host: &str) -> String {
     let Ok(Some(state)) = load(directory, host) else {
@@ -50,6 +53,7 @@ pub(super) fn explain_exit(directory: &Path, host: &str) -> String {
     let cause = match (halt, last) {
         (Some((_, reason)), _) => format!("has stopped, because {reason}"),
         (None, Some(line)) => format!("has crashed: {}", shorten(line)),
+        (None, None) if std::env::var_os("SLURM_JOB_ID").is_some() => KILLED_BY_SLURM.to_owned(),
         (None, None) => "was killed, perhaps for lack of memory".to_owned(),
     };
 

@@ -193,3 +193,20 @@ fn root_stays_out_of_another_users_home_and_what_it_has_left_is_explained() {
     let ended = env::spawn(owner.adopt(command)).ended().expect(74);
     ended.says("belongs to root").says("sudo chown -R 65534 ");
 }
+
+#[test]
+#[ignore = "starts a broker"]
+fn under_slurm_a_killed_broker_is_blamed_on_another_job() {
+    let owner = Owner::new();
+    let mut command = owner.command("run -j 1 sh -c");
+    command
+        .args([GATED, "sh", ":::", "a"])
+        .env("SLURM_JOB_ID", "2");
+    let mut run = env::spawn(command);
+
+    wait_for_task(&owner, "a");
+    owner.signal_broker(Signal::KILL);
+    run.message("was killed, probably because Slurm has ended another job on this node");
+    release(&owner, "a");
+    run.ended().expect(0);
+}
