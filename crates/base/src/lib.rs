@@ -53,7 +53,8 @@ pub use init::{is_pid_1, supervise};
 pub use numbers::positive;
 pub use password::Password;
 pub use signals::{
-    SignalEscalation, is_ignored, keep_hangup_ignored, on_signal, request_stop, signal_flag,
+    SignalEscalation, is_ignored, keep_hangup_ignored, latest_signal, on_signal, request_stop,
+    signal_flag, stop_signal_name,
 };
 pub use text::{BOM, counted, escape, is_terminal_control, quoted, redact, strip_bom};
 pub use threads::{

@@ -5,9 +5,9 @@ use crate::threads::{InterruptHandle, WhenInterrupted, interrupt_handle, lock, n
 use nix::sys::signal::SigSet;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use std::fs::File;
-use std::io::Read as _;
-use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
+use std::io::{self, IsTerminal as _, Read as _};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
 /// How a process reacts to repeated stop signals, such as Ctrl+C. Each field says at which signal, counted from 1, a
@@ -49,6 +49,26 @@ static HANDLER: Mutex<Handler> = Mutex::new(Handler {
     count: 0,
     last_signal: None,
 });
+
+/// The number of the latest stop signal, or 0 if none has arrived.
+static LATEST: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
+
+/// Returns the latest of the signals SIGHUP, SIGINT and SIGTERM that has arrived since the first call of [`on_signal`].
+pub fn latest_signal() -> Option<i32> {
+    let number = LATEST.load(Ordering::SeqCst);
+    i32::try_from(number).ok().filter(|number| *number != 0)
+}
+
+/// Names the way in which this process is being stopped, for a message that says what a repetition does. A log does not
+/// speak of Ctrl+C, because a scheduler or a CI system sends its signals without a keyboard.
+pub fn stop_signal_name() -> &'static str {
+    match latest_signal() {
+        Some(SIGINT) | None if io::stderr().is_terminal() => "Ctrl+C",
+        Some(SIGINT) => "SIGINT",
+        Some(SIGHUP) => "SIGHUP",
+        _ => "SIGTERM",
+    }
+}
 
 /// Subscribes to the signals of this process, including those that it has received already. The first
 /// call installs the handler.
@@ -113,6 +133,7 @@ fn install() -> Result<(), Fault> {
     keep_hangup_ignored();
 
     let handle = || {
+        await_signal_number();
         let mut handler = lock(&HANDLER);
         handler.handle_signal();
     };
@@ -122,7 +143,23 @@ fn install() -> Result<(), Fault> {
             other => format!("cannot install the signal handlers: {other}"),
         };
         Fault::new(Kind::Other, text)
-    })
+    })?;
+
+    // `ctrlc` does not say which signal has come.
+    for signal in [SIGHUP, SIGINT, SIGTERM] {
+        let number = usize::try_from(signal).unwrap_or_default();
+        // Registering fails only for an invalid signal.
+        let _ = signal_hook::flag::register_usize(signal, Arc::clone(&LATEST), number);
+    }
+    Ok(())
+}
+
+/// Waits briefly for [`LATEST`], because the handler of a signal wakes `ctrlc`'s thread before it stores the number.
+fn await_signal_number() {
+    let deadline = Instant::now() + DEBOUNCE_INTERVAL;
+    while latest_signal().is_none() && Instant::now() < deadline {
+        std::thread::yield_now();
+    }
 }
 
 /// Counts the stop signals, whatever their type, and passes each signal to the subscribers.

@@ -226,7 +226,8 @@ fn copy_remaining(parts: &mut Components<'_>, file: &str, reason: &str, signals:
         if must_wait && !has_warned {
             // A file is copied quickly, but stdin may stay open for a long time, so the user is told about the wait.
             parts.reporter.warn(&format!(
-                "{reason}; copying the rest of the input to {file}. Press Ctrl+C to skip this"
+                "{reason}; copying the rest of the input to {file}; {} skips this",
+                wq_base::stop_signal_name()
             ));
             has_warned = true;
         }

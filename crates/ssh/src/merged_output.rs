@@ -242,9 +242,10 @@ impl<'a> Output<'a> {
 
     pub(crate) fn on_stop(&mut self) {
         self.stops += 1;
+        let signal = wq_base::stop_signal_name();
         let text = match self.stops {
-            1 => &format!("stopping after the running {TASK}s; Ctrl+C again {TERMINATES} them"),
-            2 => "terminating the running commands; Ctrl+C again kills them",
+            1 => &format!("stopping after the running {TASK}s; {signal} again {TERMINATES} them"),
+            2 => &format!("terminating the running commands; {signal} again kills them"),
             _ => "killing the running commands",
         };
         self.report().note(text);

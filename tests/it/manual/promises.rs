@@ -30,7 +30,7 @@ fn runs_after_a_stop(options: &[&str], signals: u8) -> bool {
 
     first.signal(Signal::INT);
     if signals == 2 {
-        first.message("Ctrl+C again");
+        first.message("SIGINT again");
         first.signal(Signal::INT);
     }
     first.ended().expect(130);

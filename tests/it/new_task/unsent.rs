@@ -117,7 +117,7 @@ fn two_simultaneous_signals_count_as_one() {
 fn the_second_ctrl_c_skips_the_remaining_input() {
     let (_admin, unsent, mut sending, _stdin) = stuck("leave", 1, "1\n2\n");
     sending.signal(Signal::INT);
-    sending.message("Press Ctrl+C to skip this");
+    sending.message(" skips this");
     sending.signal(Signal::INT);
     sending
         .ended()

@@ -67,7 +67,7 @@ fn a_short_job_ends_with_one_line_and_is_named_after_its_program() {
 fn a_job_that_has_stopped_says_why_and_how_it_goes_on() {
     for (signal, reason) in [
         (Signal::HUP, "its terminal was closed"),
-        (Signal::INT, "it was interrupted with Ctrl+C"),
+        (Signal::INT, "it got the signal INT"),
         (Signal::KILL, "it was killed"),
     ] {
         let user = User::new();
@@ -79,7 +79,14 @@ fn a_job_that_has_stopped_says_why_and_how_it_goes_on() {
             run.kill();
         } else {
             run.signal(signal);
-            run.message("stopping after 1 running input; Ctrl+C again terminates it");
+            let name = if signal == Signal::HUP {
+                "SIGHUP"
+            } else {
+                "SIGINT"
+            };
+            run.message(&format!(
+                "stopping after 1 running input; {name} again terminates it"
+            ));
             user.write("go", "");
             run.ended().expect(75);
         }

@@ -16,13 +16,13 @@ fn in_mid_task(name: &str, options: &[&str]) -> (Admin, env::Running) {
 
 #[test]
 fn lesson_7_the_first_ctrl_c_lets_a_command_finish() {
-    for signal in [Signal::INT, Signal::TERM] {
+    for (signal, name) in [(Signal::INT, "SIGINT"), (Signal::TERM, "SIGTERM")] {
         let gate = Gate::new();
         let [shell, flag, script, path] = gate.before("true");
         let (admin, mut worker) = in_mid_task("gated", &["--", &shell, &flag, &script, &path]);
 
         worker.signal(signal);
-        worker.message("Ctrl+C again terminates and requeues it");
+        worker.message(&format!("{name} again terminates and requeues it"));
         gate.open();
 
         assert_eq!(worker.ended().expect(0).bodies("done"), ["running."]);
@@ -46,7 +46,7 @@ fn lesson_7_the_first_ctrl_c_finishes_the_task() {
                 .any(|line| line.contains(r#""event":"done""#));
             if is_late { None } else { Some((admin, ended)) }
         });
-        let ended = ended.says("Ctrl+C again terminates and requeues it");
+        let ended = ended.says(" again terminates and requeues it");
         assert_eq!(ended.bodies("done"), ["running."]);
         assert_eq!(ended.events("stopped")[0]["reason"], "signal");
         admin.wait_for_ready(1);
@@ -86,7 +86,7 @@ fn a_worker_under_nohup_ignores_sighup() {
 fn lesson_7_the_second_ctrl_c_requeues_the_task() {
     let (admin, mut worker) = in_mid_task("second", &["--dot", "60s"]);
     worker.signal(Signal::INT);
-    worker.message("Ctrl+C again");
+    worker.message("SIGINT again");
     worker.signal(Signal::INT);
     let ended = worker.ended().expect(130);
     assert_eq!(ended.bodies("returned"), ["running."]);

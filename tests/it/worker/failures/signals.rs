@@ -122,9 +122,9 @@ fn the_second_signal_terminates_commands_and_the_third_kills_them() {
     };
     let child = written("\n");
     worker.signal(Signal::TERM);
-    worker.message("Ctrl+C again");
+    worker.message("SIGTERM again");
     worker.signal(Signal::TERM);
-    worker.message("Ctrl+C again kills");
+    worker.message("SIGTERM again kills");
     written("\ntold\n");
     worker.signal(Signal::TERM);
     let ended = worker.ended().expect(130);

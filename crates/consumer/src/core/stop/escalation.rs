@@ -92,7 +92,8 @@ impl Worker {
         self.report(Event::Note(
             match kill_after.map(humantime::format_duration) {
                 Some(time) => format!(
-                    "terminating the commands; Ctrl+C again kills them at once, otherwise in {time}"
+                    "terminating the commands; {} again kills them at once, otherwise in {time}",
+                    wq_base::stop_signal_name()
                 ),
                 None => format!("returning {tasks} to the {}", Term("queue", "job")),
             },

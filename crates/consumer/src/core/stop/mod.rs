@@ -166,11 +166,12 @@ impl Worker {
         self.stop.signals += 1;
         match self.stop.escalation {
             Escalation::None | Escalation::Idle if self.stop.signals == 1 => {
-                let again = format!("Ctrl+C again {TERMINATES}");
+                let signal = wq_base::stop_signal_name();
+                let again = format!("{signal} again {TERMINATES}");
                 self.report(Event::Note(match self.started() {
                     0 => "stopping".to_owned(),
                     n if self.settings.ack == Ack::Auto => format!(
-                        "stopping after {}; Ctrl+C again loses all unfinished tasks (--ack auto)",
+                        "stopping after {}; {signal} again loses all unfinished tasks (--ack auto)",
                         counted(n as u64, "running task")
                     ),
                     1 => format!("stopping after 1 running {TASK}; {again} it"),

@@ -424,7 +424,7 @@ impl<'a> Session<'a> {
             }
         }
 
-        stop.signal_reason = self.signals.reason();
+        stop.signal_reason = Signals::reason();
         (stop, errors)
     }
 

@@ -104,9 +104,10 @@ impl Sending {
         if self.is_pipe || has_halted_on_success {
             let _ = self.stop.send(()).and_then(|()| self.stop.send(()));
         } else {
-            report.note(
-                "sending the rest of the list, so that the job can be resumed; a second Ctrl+C stops the sending",
-            );
+            report.note(&format!(
+                "sending the rest of the list, so that the job can be resumed; a second {} stops the sending",
+                wq_base::stop_signal_name()
+            ));
         }
 
         self.result.recv().unwrap_or_else(|_| Sent {

@@ -1,17 +1,16 @@
 //! The signals of a run. The worker subscribes to them too, and decides what becomes of running tasks.
 
 use crossbeam_channel::{Receiver, unbounded};
-use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use wq_base::{Fault, SignalEscalation, WhenInterrupted, interrupt_handle, on_signal, spawn};
+use signal_hook::consts::{SIGHUP, SIGINT};
+use std::io::{self, IsTerminal as _};
+use wq_base::{
+    Fault, SignalEscalation, WhenInterrupted, interrupt_handle, latest_signal, on_signal, spawn,
+};
 
 pub struct Signals {
     /// A channel that disconnects at the first signal.
     pub first: WhenInterrupted,
     all: Receiver<()>,
-    /// The signal number of the most recent SIGHUP, SIGINT or SIGTERM, or 0 if none has arrived.
-    latest: Arc<AtomicUsize>,
 }
 
 impl Signals {
@@ -21,24 +20,17 @@ impl Signals {
             let _ = sender.send(());
         })?;
 
-        let latest = Arc::default();
-        for signal in [SIGHUP, SIGINT, SIGTERM] {
-            let number = usize::try_from(signal).unwrap_or_default();
-            // Registering fails only for an invalid signal.
-            let _ = signal_hook::flag::register_usize(signal, Arc::clone(&latest), number);
-        }
-
-        Ok(Self { first, all, latest })
+        Ok(Self { first, all })
     }
 
     /// Describes the latest signal as a reason why the job has stopped.
-    pub fn reason(&self) -> Option<&'static str> {
-        match i32::try_from(self.latest.load(Ordering::Relaxed)) {
-            Ok(SIGHUP) => Some("its terminal was closed"),
-            Ok(SIGINT) => Some("it was interrupted with Ctrl+C"),
-            Ok(SIGTERM) => Some("it got the signal TERM"),
-            _ => None,
-        }
+    pub fn reason() -> Option<&'static str> {
+        Some(match latest_signal()? {
+            SIGHUP => "its terminal was closed",
+            SIGINT if io::stderr().is_terminal() => "it was interrupted with Ctrl+C",
+            SIGINT => "it got the signal INT",
+            _ => "it got the signal TERM",
+        })
     }
 
     /// Returns a channel that disconnects at the next signal.
