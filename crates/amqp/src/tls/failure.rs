@@ -8,6 +8,7 @@ use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error};
 use std::io;
 use std::io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 use wq_base::{Fault, Kind, escape};
 
@@ -97,7 +98,11 @@ impl Peer {
                  needs a server certificate signed by that CA"
                     .to_owned()
             }
-            other => format!("its certificate cannot be used ({other})"),
+            error if is_version_1(error) => format!(
+                "its certificate is of X.509 version 1, and so has no subjectAltName; {}",
+                self.how_to_add_name()
+            ),
+            other => format!("its certificate cannot be used ({})", describe(other)),
         };
 
         self.untrusted(&reason)
@@ -114,12 +119,27 @@ impl Peer {
         let host = escape(self.host.as_bytes());
 
         match names.as_slice() {
-            [] => format!("its certificate is not for `{host}`"),
+            [] => format!(
+                "its certificate has no subjectAltName, and a common name (CN) does not count; {}",
+                self.how_to_add_name()
+            ),
             names => format!(
                 "its certificate is not for `{host}`, but for {}; use that name in the URL",
                 names.join(", ")
             ),
         }
+    }
+
+    fn how_to_add_name(&self) -> String {
+        let kind = match self.host.parse::<IpAddr>() {
+            Ok(_) => "IP",
+            Err(_) => "DNS",
+        };
+        format!(
+            "sign the broker's certificate again with `openssl x509 -req ... -extfile FILE`, where FILE has the line \
+             `subjectAltName={kind}:{}`",
+            escape(self.host.as_bytes())
+        )
     }
 
     fn untrusted(&self, reason: &str) -> Fault {
@@ -186,6 +206,19 @@ impl Peer {
 
     pub(super) fn fault(&self, kind: Kind, reason: &str) -> Fault {
         Fault::new(kind, format!("cannot connect to {}: {reason}", self.url))
+    }
+}
+
+/// Whether `error` is about a certificate without extensions, as OpenSSL's plain `x509 -req` makes before version 3.2.
+pub(super) fn is_version_1(error: &CertificateError) -> bool {
+    describe(error) == "UnsupportedCertVersion"
+}
+
+/// Returns the name of `error`, without the types that wrap it.
+pub(super) fn describe(error: &CertificateError) -> String {
+    match error {
+        CertificateError::Other(inner) => inner.to_string(),
+        _ => error.to_string(),
     }
 }
 

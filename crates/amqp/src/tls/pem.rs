@@ -1,5 +1,6 @@
 //! Loads CA certificates, client certificates and private keys.
 
+use super::failure::{describe, is_version_1};
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{self, PemObject};
@@ -68,19 +69,37 @@ pub(super) fn client_cert(
         .map_err(|_| key_file.invalid("its private key is damaged, or of an unsupported type"))?;
 
     let client_cert = CertifiedKey::new(chain, signing_key);
-    match client_cert.keys_match() {
-        Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch)) => {
-            let cert_path = cert_file.path.display();
-            Err(key_file.invalid(&format!(
-                "its key does not belong to the certificate in {cert_path}"
-            )))
+    let is_other_key = match client_cert.keys_match() {
+        Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch)) => true,
+        // It is for the broker to judge a client's certificate, and RabbitMQ accepts this version.
+        Err(rustls::Error::InvalidCertificate(error)) if is_version_1(&error) => {
+            lacks_public_key(&client_cert)
         }
         Err(rustls::Error::InvalidCertificate(error)) => {
-            Err(cert_file.invalid(&format!("it contains a damaged certificate ({error})")))
+            let reason = describe(&error);
+            return Err(cert_file.invalid(&format!("it contains a damaged certificate ({reason})")));
         }
         // Ignore other errors: a key that rustls cannot compare with the certificate may still be valid.
-        Ok(()) | Err(_) => Ok(client_cert),
+        Ok(()) | Err(_) => false,
+    };
+
+    if is_other_key {
+        let cert_path = cert_file.path.display();
+        return Err(key_file.invalid(&format!(
+            "its key does not belong to the certificate in {cert_path}"
+        )));
     }
+    Ok(client_cert)
+}
+
+/// Whether the public key is missing from the bytes of a certificate that rustls does not parse.
+fn lacks_public_key(client_cert: &CertifiedKey) -> bool {
+    let (Ok(certificate), Some(key)) =
+        (client_cert.end_entity_cert(), client_cert.key.public_key())
+    else {
+        return false;
+    };
+    !certificate.windows(key.len()).any(|part| *part == *key)
 }
 
 const DAMAGED: &str = "it is damaged: the PEM data is incomplete or invalid";

@@ -289,3 +289,44 @@ fn fails_on_a_non_tls_or_stalled_server() {
         attempt(url, "300ms", "0s").says("no answer within 300ms (--connect-timeout)");
     }
 }
+
+#[test]
+#[ignore = "starts a broker"]
+fn certificates_of_plain_openssl_serve_a_client_but_not_a_broker() {
+    let tls = Tls::shared();
+    let ca = tls.path("ca.pem");
+    let queue = env::unique("plain");
+    let [strict, version_1, name_only] = tls.listen([
+        (LOCAL, "server.pem", REQUIRE_CLIENT_CERT),
+        (LOCAL, "version-1.pem", ""),
+        (LOCAL, "name-only.pem", ""),
+    ]);
+    let attempt = |host, port, own: &[&str]| {
+        let common = ["-u", &url(host, port), "--cacert", &ca, "-q", &queue];
+        send(&[&common[..], own, &["x"]].concat())
+    };
+
+    let cert = tls.path("client-version-1.pem");
+    attempt(
+        LOCAL,
+        strict,
+        &["--cert", &cert, "--key", &tls.path("client.key")],
+    )
+    .expect(0);
+    attempt(
+        LOCAL,
+        strict,
+        &["--cert", &cert, "--key", &tls.path("server.key")],
+    )
+    .expect(78)
+    .says("its key does not belong to the certificate");
+
+    attempt("localhost", version_1, &[])
+        .expect(78)
+        .says("is of X.509 version 1")
+        .says("`subjectAltName=DNS:localhost`");
+    attempt(LOCAL, name_only, &[])
+        .expect(78)
+        .says("has no subjectAltName")
+        .says("`subjectAltName=IP:127.0.0.1`");
+}
