@@ -3,8 +3,11 @@
 use crate::fault::{Fault, Kind};
 use crate::file::read_bounded;
 use crate::text::strip_bom;
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use std::fmt;
 use std::path::Path;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The size limit of a password file. OAuth 2 tokens, the longest passwords, take a few KiB.
 const MAX_FILE_KIB: u64 = 64;
@@ -61,6 +64,16 @@ impl Password {
         } else {
             None
         }
+    }
+
+    /// If the password is an OAuth 2 token in the form of a JWT, and has expired, returns when it did.
+    pub(crate) fn past_expiry(&self) -> Option<SystemTime> {
+        let claims = self.0.split('.').nth(1)?;
+        let claims = BASE64_URL_SAFE_NO_PAD.decode(claims).ok()?;
+        let claims: serde_json::Value = serde_json::from_slice(&claims).ok()?;
+
+        let expiry = UNIX_EPOCH.checked_add(Duration::from_secs(claims["exp"].as_u64()?))?;
+        (expiry <= SystemTime::now()).then_some(expiry)
     }
 
     /// Returns the password as plain text. Use it only for authentication.

@@ -30,6 +30,9 @@ mod recovery;
 /// TLS: trust, client certificates, protocol versions and traffic.
 mod tls;
 
+/// OAuth 2 tokens that expire while a worker runs.
+mod tokens;
+
 /// Broker URLs in the forms that other clients use, and the files that they name.
 mod urls;
 

@@ -9,7 +9,7 @@
 //!   treat a later delivery as a protocol error, so the channel's incoming frames are dropped until the
 //!   channel closes.
 
-use super::frames::{Frame, METHOD, frame};
+use super::frames::{CHANNEL_CLOSE, Frame, METHOD, frame};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use wq_base::lock;
@@ -35,7 +35,6 @@ const ANSWERS: [([u8; 4], &[u8]); 2] = [
     ([0, 20, 0, 10], &[0, 20, 0, 11, 0, 0, 0, 0]),
     ([0, 60, 0, 10], &[0, 60, 0, 11]),
 ];
-const CHANNEL_CLOSE: [u8; 4] = [0, 20, 0, 40];
 const CHANNEL_CLOSE_OK: [u8; 4] = [0, 20, 0, 41];
 const CANCEL: [u8; 4] = [0, 60, 0, 30];
 const CANCEL_OK: [u8; 4] = [0, 60, 0, 31];

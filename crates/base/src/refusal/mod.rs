@@ -109,6 +109,12 @@ fn has_exclusive_consumer(reply: &Reply) -> bool {
         && (detail.ends_with("in exclusive use") || detail.ends_with("..."))
 }
 
+/// Whether `reply` refuses access because the connection's OAuth 2 token has expired. That is the only error of this
+/// backend after a login, so the rest of the text, which may be cut off, is not needed.
+pub fn is_expired_token(reply: &Reply) -> bool {
+    reply.code == 403 && reply.text.contains("', backend rabbit_auth_backend_oauth2")
+}
+
 /// Whether `reply` says that a queue already exists with other properties, without saying which property differs.
 pub fn is_unexplained_mismatch(reply: &Reply) -> bool {
     // LavinMQ, another AMQP broker, words the reply this way.
@@ -303,6 +309,14 @@ fn describe_refused_login(endpoint: &Endpoint, reason: &str) -> String {
             "the broker at {address} refused the login by certificate: --cert must name one, and \
              the user name that the broker reads from it (`ssl_cert_login_from`) must exist \
              ({reason})"
+        );
+    }
+
+    if let Some(expiry) = endpoint.password.past_expiry() {
+        return format!(
+            "the broker at {address} refused the login: the OAuth 2 token expired at {}; keep a fresh token in \
+             --password-file ({reason})",
+            humantime::format_rfc3339_seconds(expiry)
         );
     }
 

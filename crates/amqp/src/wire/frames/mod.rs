@@ -2,6 +2,7 @@
 //! without buffering them.
 
 use wq_base::Reply;
+use wq_base::refusal::is_expired_token;
 
 /// The largest frame size to negotiate: RabbitMQ's default `frame_max`, which includes the eight
 /// bytes of framing.
@@ -43,6 +44,7 @@ const CONNECTION_OPEN_OK: [u8; 4] = [0, 10, 0, 41];
 const CONNECTION_CLOSE: [u8; 4] = [0, 10, 0, 50];
 const CONNECTION_BLOCKED: [u8; 4] = [0, 10, 0, 60];
 const CONNECTION_UNBLOCKED: [u8; 4] = [0, 10, 0, 61];
+pub(super) const CHANNEL_CLOSE: [u8; 4] = [0, 20, 0, 40];
 const BASIC_RETURN: [u8; 4] = [0, 60, 0, 50];
 const BASIC_ACK: [u8; 4] = [0, 60, 0, 80];
 const BASIC_NACK: [u8; 4] = [0, 60, 0, 120];
@@ -164,6 +166,11 @@ impl FrameScanner {
                     return Ok(Finding::Close(reason));
                 }
             }
+            CHANNEL_CLOSE
+                if parse_close(arguments).is_some_and(|reply| is_expired_token(&reply)) =>
+            {
+                return Err(Violation::ExpiredToken);
+            }
             CONNECTION_OPEN_OK => self.is_open = true,
             CONNECTION_BLOCKED => self.consecutive_blocks += 1,
             CONNECTION_UNBLOCKED => self.consecutive_blocks = 0,
@@ -206,6 +213,7 @@ impl FrameScanner {
 
         let inspected = match (frame.kind, frame.channel) {
             (METHOD, 0) => CLOSE_MAX,
+            (METHOD, _) if frame.is(CHANNEL_CLOSE) => CLOSE_MAX,
             (METHOD, _) => 4,
             (CONTENT_HEADER, _) => CONTENT_SIZE_END,
             _ => 0,
@@ -315,7 +323,7 @@ fn is_too_long(frame: Frame<'_>) -> bool {
     frame.len > HEADER_LEN + max_payload as usize + 1
 }
 
-/// A protocol violation that ends the connection.
+/// A protocol violation, or another finding, for which this client ends the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Violation {
     /// The first bytes are not those of AMQP 0-9-1.
@@ -331,6 +339,9 @@ pub(crate) enum Violation {
     /// The server sent more confirms, returned messages or `connection.blocked` frames than the client's traffic can
     /// explain.
     TooManyReplies,
+    /// The broker has refused a request because the connection's OAuth 2 token has expired. RabbitMQ 4.3 closes such a
+    /// connection, but 3.10 leaves it open and refuses all further requests.
+    ExpiredToken,
 }
 
 /// The advice that is appended to the error message if the user connected to a TLS port without TLS.
@@ -347,6 +358,7 @@ impl Violation {
             Self::OtherVersion => "the broker speaks an AMQP version other than 0-9-1",
             Self::BadFrame => "the peer sent a malformed AMQP frame",
             Self::TooManyReplies => "the peer sent more replies than were requested",
+            Self::ExpiredToken => "its OAuth 2 token has expired",
             Self::BodyTooLarge => "the peer announced a body of more than 512 MiB",
         }
     }
@@ -357,7 +369,7 @@ impl Violation {
         match self {
             Self::Tls => TLS_HINT,
             Self::NotAmqp | Self::OtherVersion => PORT_HINT,
-            Self::BadFrame | Self::TooManyReplies | Self::BodyTooLarge => "",
+            Self::BadFrame | Self::TooManyReplies | Self::BodyTooLarge | Self::ExpiredToken => "",
         }
     }
 }
