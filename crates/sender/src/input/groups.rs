@@ -1,6 +1,6 @@
 //! Joins the records of a list into groups, each of which becomes one task (`--group`).
 
-use super::record::{Chunk, ListRecord};
+use super::record::{Chunk, EmptyRecords, ListRecord};
 use crossbeam_channel::{Receiver, Sender, bounded, select};
 use std::io;
 use std::num::NonZeroU32;
@@ -10,6 +10,9 @@ use wq_queue::barrier::MAX_SILENCE;
 /// The maximum size in bytes of a task that joins several lines (`--group`). It is half of RabbitMQ 4's default message
 /// limit, to leave room for a result that is larger than its task. A line above this size is sent alone.
 const MAX_GROUP_BYTES: usize = 8 << 20;
+
+const CR_REMOVED: &str = "the lines of a group lose the carriage return (CR) before each newline; if the bytes must \
+    arrive unchanged, cut the data into files with `split`, and list those files";
 
 /// A guard that is held while tasks are being sent. `--group N` normally waits for a pipe to supply N lines for a task.
 /// Once all clones of this guard are dropped, it stops waiting and yields the lines that it has.
@@ -40,6 +43,8 @@ pub(super) struct Groups {
     number: u64,
     /// A read error, which is yielded after the incomplete group that was read before it.
     error: Option<io::Error>,
+    /// Whether the next removed carriage return gets a warning. A user who keeps empty lines expects the exact data.
+    warns_of_carriage_return: bool,
 }
 
 impl Groups {
@@ -48,6 +53,7 @@ impl Groups {
     pub(super) fn start(
         chunks: impl Iterator<Item = io::Result<Chunk>> + Send + 'static,
         size: NonZeroU32,
+        empty: EmptyRecords,
         stop: Option<Receiver<()>>,
     ) -> Result<Self, Fault> {
         let (sender, input) = bounded(0);
@@ -68,6 +74,7 @@ impl Groups {
             records: 0,
             number: 0,
             error: None,
+            warns_of_carriage_return: empty == EmptyRecords::Keep,
         })
     }
 
@@ -82,6 +89,10 @@ impl Groups {
             // Append only the last byte of the line's terminator, so that CRLF becomes LF.
             self.body.extend(end.last());
             self.records += 1;
+
+            if end == b"\r\n" && std::mem::take(&mut self.warns_of_carriage_return) {
+                chunk.warnings.push(CR_REMOVED.to_owned());
+            }
 
             if self.records == self.size.get() {
                 chunk.records.extend(self.take_group());

@@ -135,7 +135,7 @@ impl TaskList {
         let (guard, stop) = GroupGuard::new();
         if let Some(group) = group {
             let stop = if size == 0 { Some(stop) } else { None };
-            reader = Box::new(Groups::start(reader, group, stop)?);
+            reader = Box::new(Groups::start(reader, group, empty, stop)?);
         }
 
         Ok(Self {

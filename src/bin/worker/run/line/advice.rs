@@ -16,8 +16,8 @@ const TIPS: [(&str, &str); 12] = [
     ),
     (
         "--pipe --spreadstdin --pipepart --pipe-part --block --blocksize --block-size",
-        "give each command a number of lines on stdin, as in: \
-         worker run -n 1000 --stdin --keep-empty wc -l < list",
+        "for data other than text, list the files of `split`; for text, give each command a number of lines on stdin, \
+         as in: worker run -n 1000 --stdin --keep-empty wc -l < list",
     ),
     (
         "-N0",
