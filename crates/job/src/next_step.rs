@@ -82,7 +82,15 @@ pub(super) fn note(job: &Job, figures: Figures, has_queue: bool, broker: &Broker
     let line = broker.next_line(job, needs_list);
 
     report.note(&text);
-    report.summary(&with_caveats(&line, job, broker));
+    let mut lines = with_caveats(&line, job, broker);
+    lines.extend(order_caveat(job, figures.dead > 0));
+    report.summary(&lines);
+}
+
+/// Returns the caveat that a `job` with `--keep-order` cannot put the outputs of its failed inputs in their places.
+pub fn order_caveat(job: &Job, has_failed_inputs: bool) -> Option<String> {
+    let text = "the output of a failed input then comes after that of later inputs, out of order";
+    (job.record.keep_order && has_failed_inputs).then(|| text.to_owned())
 }
 
 /// Returns the command `line` that continues `job`, and what the user must know to follow it.

@@ -6,7 +6,7 @@ use wq_admin as admin;
 use wq_admin::columns::compact;
 use wq_job::broker::Broker;
 use wq_job::destination::latest_redirection;
-use wq_job::next_step::with_caveats;
+use wq_job::next_step::{order_caveat, with_caveats};
 use wq_job::progress::arrivals::MissingFiles;
 use wq_job::progress::figures::{DOUBTFUL, Figures, INCOMPLETE, JobStatus};
 use wq_job::progress::restarts::Restarted;
@@ -138,7 +138,10 @@ impl Summary<'_> {
             lines.extend(self.inputs_to_retry(config));
         }
         lines.extend(self.failures.sigpipe_advice());
-        lines.extend(resume);
+        if let Some(resume) = resume {
+            lines.push(resume);
+            lines.extend(order_caveat(self.job, self.has_dead()));
+        }
 
         let fault = Fault::new(Kind::Other, self.in_one_line());
         report.error(&fault.with_commands(lines).into());
@@ -244,11 +247,10 @@ impl Summary<'_> {
             }
             (false, _) => "to continue:",
         };
-        [
-            vec![purpose.to_owned()],
-            with_caveats(resume, self.job, self.broker),
-        ]
-        .concat()
+        let mut lines = vec![purpose.to_owned()];
+        lines.extend(with_caveats(resume, self.job, self.broker));
+        lines.extend(order_caveat(self.job, self.has_dead()));
+        lines
     }
 
     fn has_dead(&self) -> bool {
