@@ -21,6 +21,9 @@ use wq_base::{ExitCode, Fault, Kind, counted, quoted};
 /// The minimum duration of a finished job for which the summary suggests `worker history`, to show where the time went.
 const LONG_JOB: Duration = Duration::from_secs(10);
 
+const GONE_CAUSE: &str = "unless you have removed the inputs that are gone, the broker may limit the length of its queues, \
+    as hosted plans do";
+
 /// What had already succeeded when `--resume COMMAND` gave a job a new input list.
 #[derive(Clone, Copy)]
 pub struct Earlier {
@@ -319,6 +322,11 @@ impl Summary<'_> {
         self.failures.suspects() + self.observed.missing.revoked()
     }
 
+    /// Returns the number of inputs that have neither an outcome nor a task, apart from the revoked successes.
+    fn gone(&self, figures: &Figures) -> u64 {
+        figures.discarded.saturating_sub(self.revoked())
+    }
+
     fn done_now(&self, figures: &Figures) -> u64 {
         figures.done.saturating_sub(self.counts_before().done)
     }
@@ -347,6 +355,13 @@ impl Summary<'_> {
         if let count @ 1.. = self.observed.partial_outputs {
             let inputs = counted(count, "failed input");
             lines.push(format!("stdout holds partial output of {inputs}"));
+        }
+        if self
+            .figures
+            .as_ref()
+            .is_ok_and(|figures| self.gone(figures) > 0)
+        {
+            lines.push(GONE_CAUSE.to_owned());
         }
         lines.extend(self.observed.missing.remarks());
         if let count @ 1.. = self.totals.held {
@@ -432,7 +447,6 @@ impl Summary<'_> {
         // The summary lists the inputs whose success was revoked separately. They have no task in
         // the broker, so `figures` includes them in `discarded`, or else in `left`. Subtract them from those counts.
         let revoked = self.revoked();
-        let gone = figures.discarded.saturating_sub(revoked);
         let left = figures
             .left
             .saturating_sub(revoked.saturating_sub(figures.discarded));
@@ -441,7 +455,10 @@ impl Summary<'_> {
             (figures.dead, "failed"),
             (self.failures.suspects(), "with a suspect reply"),
             (self.observed.missing.revoked(), "without an output here"),
-            (gone, "cancelled, dropped, or gone without a record"),
+            (
+                self.gone(figures),
+                "cancelled, dropped, or gone without a record",
+            ),
             (left, "left"),
             (figures.unlisted, "no longer listed"),
         ];
