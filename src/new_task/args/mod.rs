@@ -75,6 +75,8 @@ pub struct NewTaskArgs {
     /// The header row supplies the keys, and all values are strings. The separator (comma, semicolon or tab) is
     /// detected, and title lines above the header row are skipped. If FILE is a regular file, it is checked for
     /// errors before anything is sent. See `worker --fields`.
+    ///
+    /// The spaces around a value are removed, unless the value is in quotes.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with_all = ["words", "body_file", "id", "null", "collect"], group = "list", help_heading = "Bulk")]
     csv: Option<PathBuf>,
 
@@ -93,6 +95,8 @@ pub struct NewTaskArgs {
     csv_columns: Option<ColumnNames>,
 
     /// With --csv: treat quotes as ordinary characters, as in the output of `paste` or awk
+    ///
+    /// Every value then loses the spaces around it. To keep them, use --file and the worker's --colsep instead.
     #[arg(long, requires = "csv", conflicts_with_all = ["words", "body_file", "file", "each", "collect"], help_heading = "Bulk")]
     csv_no_quotes: bool,
 
