@@ -63,6 +63,12 @@ mod surprises;
 /// What the end of a run, and the commands after it, tell the user to do.
 mod next_steps;
 
+/// A key in a job's command stays out of logs.
+mod secret_command;
+
+/// What the log of a job says if nobody watches it.
+mod unwatched;
+
 /// `--output`, whose files are complete or absent.
 mod output_files;
 /// What `--output` deletes, keeps and refuses to replace.
