@@ -1,5 +1,8 @@
 //! The manual is complete, current and correctly linked.
 
+/// The recipe that calls an API, against a server with a rate limit and a quota.
+mod api_recipe;
+
 /// The guide's pages for one machine, run as they are printed.
 mod guide;
 

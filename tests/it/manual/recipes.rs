@@ -43,12 +43,16 @@ fn run(heading: &str) -> [(Shell, ShellOutput); 2] {
     })
 }
 
-/// Runs the recipe's shell block, which must succeed and leave no task waiting.
-fn run_in(mut shell: Shell, heading: &str) -> (Shell, ShellOutput) {
+/// Returns the first shell block of a recipe.
+pub(super) fn script_of(heading: &str) -> &'static str {
     let (_, section) = PAGE.split_once(&format!("\n## {heading}\n")).unwrap();
     let (_, block) = section.split_once("```sh\n").unwrap();
-    let (script, _) = block.split_once("```").unwrap();
-    let output = shell.run(&format!("(set -eu\n{script})"));
+    block.split_once("```").unwrap().0
+}
+
+/// Runs the recipe's shell block, which must succeed and leave no task waiting.
+fn run_in(mut shell: Shell, heading: &str) -> (Shell, ShellOutput) {
+    let output = shell.run(&format!("(set -eu\n{})", script_of(heading)));
     shell.delete_jobs();
     assert_eq!(output.code, 0, "{output:#?}");
     assert_eq!(shell.admin().ready(), 0);
@@ -68,8 +72,8 @@ fn delete_queue(shell: &mut Shell, suffix: &str) {
 #[test]
 fn every_recipe_has_a_test() {
     for heading in PAGE.lines().filter_map(|line| line.strip_prefix("## ")) {
-        let call = format!("run({heading:?})");
-        assert!(include_str!("recipes.rs").contains(&call), "{heading}");
+        let tests = [include_str!("recipes.rs"), include_str!("api_recipe.rs")].concat();
+        assert!(tests.contains(&format!("{heading:?})")), "{heading}");
     }
 }
 
