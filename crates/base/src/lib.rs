@@ -5,6 +5,7 @@
 //!
 //! - [`output`]: text, JSON events and progress bars.
 //! - [`stdio`]: the standard streams, through which all input and output must go.
+//! - [`open_line`]: knows whether stderr ends inside a line.
 //! - [`terms`]: the words that differ between messages about a queue and messages about a job.
 //! - [`stderr`]: finds the line of a command's stderr that explains a failure.
 //! - [`refusal`]: explains the broker's error replies.
@@ -29,6 +30,7 @@ pub mod job_control;
 pub mod list;
 pub mod number_map;
 mod numbers;
+pub mod open_line;
 pub mod outcome;
 pub mod output;
 mod password;

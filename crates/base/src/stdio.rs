@@ -2,7 +2,7 @@
 //!
 //! All programs on a pipe share `O_NONBLOCK`. Node.js may set the flag at any time and relies on it, so it is not cleared.
 
-use crate::output::log_line;
+use crate::open_line;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{OFlags, fcntl_getfl};
 use rustix::io::retry_on_intr;
@@ -54,7 +54,7 @@ impl<S: AsFd + Read> Read for Blocking<S> {
 impl<S: AsFd + Write> Write for Blocking<S> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let count = self.when_ready(PollFlags::OUT, |stream| stream.write(bytes))?;
-        log_line::note_write(&self.0, &bytes[..count]);
+        open_line::note_write(&self.0, &bytes[..count]);
 
         // Rust's stdout buffers the rest of a partial write, and would not wait for the pipe when the process exits.
         self.flush()?;

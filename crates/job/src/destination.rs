@@ -8,7 +8,7 @@ use std::io::{IsTerminal as _, Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::{env, fs, io};
-use wq_base::output::log_line::is_stdout_in_log;
+use wq_base::open_line::is_stdout_in_log;
 use wq_base::output::{Report, is_stdout_piped, stdout_file};
 use wq_base::{counted, quoted, replace_file};
 use wq_ledger::Totals;
@@ -89,17 +89,22 @@ impl Output {
     }
 
     /// Whether Slurm has emptied the file when it requeued the batch job. The batch script may have written to the file
-    /// since then, so its size says nothing.
+    /// since then, so it need not be empty.
     fn was_emptied_by_requeue(&self) -> bool {
         let (Destination::File(path), Some(_)) = (&self.to, env::var_os("SLURM_RESTART_COUNT"))
         else {
             return false;
         };
 
-        match &self.sample {
-            Some(old) => Sample::of(&path.to_path(), old.end).is_ok_and(|new| new != *old),
-            None => self.may_be_lost(),
-        }
+        let Some(old) = &self.sample else {
+            return self.may_be_lost();
+        };
+
+        // A script may rewrite a file of results, as by sorting it, but hardly its own log.
+        let path = path.to_path();
+        let has_shrunk = path.metadata().is_ok_and(|file| file.len() < old.end);
+        let is_log = self.is_current_stdout() && is_stdout_in_log();
+        has_shrunk || (is_log && Sample::of(&path, old.end).is_ok_and(|new| new != *old))
     }
 
     /// Whether the latest run that has opened the file, which may be this run, has used `>>`.
@@ -166,17 +171,17 @@ fn warn_about_lost_output(job: &Job, totals: Totals, report: &Report) {
     let warn_of_emptied = |path: &Word, advice: &str| {
         report.warn_always(&format!(
             "{} has been emptied, so the output of {inputs} is gone, and finished inputs do not run again; \
-             next time, {advice}",
+             {advice}",
             display(std::slice::from_ref(path))
         ));
     };
     match &output.to {
         Destination::File(path) if !output.was_last_opened_to_append() => {
-            warn_of_emptied(path, "append with `>>`");
+            warn_of_emptied(path, "next time, append with `>>`");
         }
         // `>>` never truncates a file. Slurm does, and so does log rotation, which needs no warning.
         Destination::File(path) if is_requeued => {
-            warn_of_emptied(path, "give sbatch --open-mode=append");
+            warn_of_emptied(path, "if that is Slurm's output file, give sbatch --open-mode=append");
         }
         Destination::Pipe if job.record.end.is_none() => report.warn(&format!(
             "the output of {inputs} went to a pipe, and is not printed again; it is lost unless the program after \

@@ -108,11 +108,24 @@ fn a_requeue_that_has_emptied_the_output_is_reported() {
         (": > log", "", false),
     ] {
         let log = log_of_continued_job(between, variables);
-        let warning = "the output of 2 finished inputs is gone, and finished inputs do not run again; next time, give \
-            sbatch --open-mode=append";
+        let warning = "the output of 2 finished inputs is gone, and finished inputs do not run again; if that is \
+            Slurm's output file, give sbatch --open-mode=append";
         assert_eq!(log.contains(warning), is_reported, "{between}: {log}");
         assert_eq!(log.contains("warning"), is_reported, "{between}: {log}");
     }
+}
+
+#[test]
+fn a_requeued_script_may_have_sorted_its_results() {
+    let user = User::new();
+    let line = format!("worker run --resume -q {} -k echo", env::unique("sorted"));
+    let script = format!(
+        "{line} ::: b a >> out; sort -o out out; SLURM_RESTART_COUNT=1 {line} ::: b a c >> out"
+    );
+
+    let ended = user.bash(&script).expect(0);
+    assert!(!ended.stderr.contains("warning"), "{ended}");
+    assert_eq!(read(&user, "out"), "a\nb\nc\n");
 }
 
 #[test]
@@ -190,4 +203,7 @@ fn inputs_that_a_length_limit_has_removed_get_that_cause() {
         .expect(1)
         .says("gone without a record")
         .says("the broker may limit the length of its queues");
+
+    let dropped = user.worker("run --retries 0 --on-failure drop false ::: a");
+    assert!(!dropped.stderr.contains("length"), "{dropped}");
 }

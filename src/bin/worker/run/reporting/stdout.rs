@@ -3,7 +3,8 @@
 use rustix::event::PollFlags;
 use std::fs::File;
 use std::io::{self, Read, Seek as _, SeekFrom, Write};
-use wq_base::output::{Report, SpillBuffer, log_line, stdout_file};
+use wq_base::open_line;
+use wq_base::output::{Report, SpillBuffer, stdout_file};
 use wq_base::stdio::{self, Blocking};
 use wq_ledger::format::Size;
 
@@ -17,7 +18,7 @@ impl Write for Stdout {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let write = |stdout: &mut io::Stdout| Ok(rustix::io::write(stdout, bytes)?);
         let count = Blocking(io::stdout()).when_ready(PollFlags::OUT, write)?;
-        log_line::note_write(io::stdout(), &bytes[..count]);
+        open_line::note_write(io::stdout(), &bytes[..count]);
         self.written += count as u64;
         Ok(count)
     }

@@ -322,9 +322,12 @@ impl Summary<'_> {
         self.failures.suspects() + self.observed.missing.revoked()
     }
 
-    /// Returns the number of inputs that have neither an outcome nor a task, apart from the revoked successes.
-    fn gone(&self, figures: &Figures) -> u64 {
-        figures.discarded.saturating_sub(self.revoked())
+    /// Whether inputs are gone that were neither cancelled, nor dropped, nor revoked.
+    fn has_unrecorded_losses(&self) -> bool {
+        let recorded = self.totals.inputs.discarded + self.totals.added.discarded + self.revoked();
+        self.figures
+            .as_ref()
+            .is_ok_and(|figures| figures.discarded > recorded)
     }
 
     fn done_now(&self, figures: &Figures) -> u64 {
@@ -356,11 +359,7 @@ impl Summary<'_> {
             let inputs = counted(count, "failed input");
             lines.push(format!("stdout holds partial output of {inputs}"));
         }
-        if self
-            .figures
-            .as_ref()
-            .is_ok_and(|figures| self.gone(figures) > 0)
-        {
+        if self.has_unrecorded_losses() {
             lines.push(GONE_CAUSE.to_owned());
         }
         lines.extend(self.observed.missing.remarks());
@@ -447,6 +446,7 @@ impl Summary<'_> {
         // The summary lists the inputs whose success was revoked separately. They have no task in
         // the broker, so `figures` includes them in `discarded`, or else in `left`. Subtract them from those counts.
         let revoked = self.revoked();
+        let gone = figures.discarded.saturating_sub(revoked);
         let left = figures
             .left
             .saturating_sub(revoked.saturating_sub(figures.discarded));
@@ -455,10 +455,7 @@ impl Summary<'_> {
             (figures.dead, "failed"),
             (self.failures.suspects(), "with a suspect reply"),
             (self.observed.missing.revoked(), "without an output here"),
-            (
-                self.gone(figures),
-                "cancelled, dropped, or gone without a record",
-            ),
+            (gone, "cancelled, dropped, or gone without a record"),
             (left, "left"),
             (figures.unlisted, "no longer listed"),
         ];
