@@ -106,7 +106,7 @@ pub fn with_caveats(line: &str, job: &Job, broker: &Broker) -> Vec<String> {
 
     if line.contains(PLACEHOLDER) {
         lines.push(format!(
-            "replace {PLACEHOLDER} with the job's command, or run the same line as before"
+            "replace {PLACEHOLDER} with the job's command, which `worker jobs` shows, or type the same line again with --resume"
         ));
     }
 

@@ -12,6 +12,11 @@ pub fn shown(command: &[Word]) -> Option<String> {
     io::stderr().is_terminal().then(|| display(command))
 }
 
+/// Formats `command` for a suggested command line, or returns [`PLACEHOLDER`] unless stderr is a terminal.
+pub fn or_placeholder(command: &[Word]) -> String {
+    shown(command).unwrap_or_else(|| PLACEHOLDER.to_owned())
+}
+
 /// Returns `command` after a colon, or nothing unless stderr is a terminal.
 pub fn after_colon(command: &[Word]) -> String {
     shown(command).map_or_else(String::new, |command| format!(": {command}"))

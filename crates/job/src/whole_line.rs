@@ -1,15 +1,13 @@
 //! Rebuilds the command line that continues a job with its whole input list.
 
 use super::record::word::display;
-use super::shown_command::{PLACEHOLDER, shown};
+use super::shown_command::or_placeholder;
 use super::store::Job;
 use wq_base::working_directory;
 
 /// Returns a `worker run --resume` command line that repeats the command and the input list of `job`. Returns `None` if
 /// the job has not stored the hashes of its inputs, without which that line cannot skip finished inputs. The line
 /// includes `access_options` (the broker's URL and credentials, each after a space), and ends in `redirection`.
-///
-/// If the command must not be shown, the line leaves it to the job's name to supply the command.
 pub(crate) fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<String> {
     let record = &job.record;
     let source = record.source.as_ref()?;
@@ -31,16 +29,9 @@ pub(crate) fn whole_line(job: &Job, access_options: &str, redirection: &str) -> 
     };
     let run = format!("worker run --resume{name}{access_options}");
     let options = display(&options);
-
-    let command = match shown(&record.command) {
-        Some(command) => format!("-- {command}"),
-        None if !was_named => format!("-- {PLACEHOLDER}"),
-        // A line without a command reads its list from stdin only if an option says so.
-        None if source.is_implied_stdin() => "--file -".to_owned(),
-        None => String::new(),
-    };
-
-    let mut parts = vec![&run, &options, &command, source.lists()];
+    // Leaving the command out would be unsafe: if the job is gone, that line runs the inputs as commands.
+    let command = or_placeholder(&record.command);
+    let mut parts = vec![&run, &options, "--", &command, source.lists()];
     parts.retain(|part| !part.is_empty());
     let line = parts.join(" ");
 

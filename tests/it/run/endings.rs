@@ -321,9 +321,14 @@ fn a_name_that_was_taken_for_the_program_gets_the_line_with_q() {
     let missing = user.worker("run -j 2 --resume no-such-inbox ./import ::: a b");
     missing
         .expect(78)
-        .says("worker run -j 2 --resume -q no-such-inbox ./import ::: <INPUTS>");
+        .says("the same line with --resume -q no-such-inbox");
+    let command = user.command("run -j 2 --resume no-such-inbox ./import ::: a b");
+    let (_, screen) = env::Terminal::run(&command, 200, 24).ended();
+    let line = "worker run -j 2 --resume -q no-such-inbox ./import ::: <INPUTS>";
+    assert!(screen.contains(line), "{screen}");
+
     let existing = user.worker("run --quiet --resume true ./import {} ::: a");
-    existing.expect(0).says("--resume -q true ./import {}");
+    existing.expect(0).says("--resume -q true");
     for meant in [
         "true ./import {} ::: b",
         "-- true ./import x ::: c",

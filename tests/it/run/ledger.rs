@@ -235,10 +235,14 @@ fn an_old_job_is_announced_before_it_is_resumed() {
     let started = Instant::now();
     let (_, screen) = Terminal::run(&user.command("run --resume"), 200, 50).ended();
     assert!(started.elapsed() >= Duration::from_secs(5), "{screen}");
+    assert!(screen.contains(" ago: sh -c"), "{screen}");
     assert_eq!(user.ran(), "bad bad");
 
     user.worker("run true ::: b").expect(0);
-    let piped = user.worker("run --resume").expect(1).says(" ago: sh -c");
+    let piped = user
+        .worker("run --resume")
+        .expect(1)
+        .says("going back to job");
     assert!(!piped.stderr.contains("starting in"), "{piped}");
 }
 

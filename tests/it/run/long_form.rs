@@ -172,6 +172,7 @@ fn a_list_that_was_cut_short_is_finished_by_the_printed_line() {
     let line = cut.stderr.lines().find(|it| it.ends_with("< <LIST>"));
     let line = line
         .unwrap()
+        .replace("<COMMAND>", "echo")
         .replace("<LIST>", "list")
         .replace("tasks=1", "tasks=9");
     assert_eq!(user.bash(&line).expect(0).stdout, "b\n");
@@ -314,7 +315,8 @@ fn the_short_form_warns_about_a_list_that_has_changed() {
         .unwrap()
         .split_once("new list: ")
         .unwrap();
-    assert_eq!(user.bash(line).expect(0).stdout, "b\n");
+    let line = line.replace("<COMMAND>", "echo");
+    assert_eq!(user.bash(&line).expect(0).stdout, "b\n");
 }
 
 #[test]
@@ -342,9 +344,7 @@ fn a_named_job_says_how_its_line_differs() {
         .expect(78)
         .says("the variable TO");
     let moved = run("mkdir other; cd other;", "echo ::: a b").expect(0);
-    moved
-        .says("changes; it was")
-        .says("counts as done here too");
+    moved.says(" changes\n").says("counts as done here too");
 }
 
 #[test]

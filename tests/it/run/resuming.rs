@@ -306,7 +306,7 @@ fn a_resume_reads_paths_where_it_is_typed_and_keeps_no_bad_option() {
         env::spawn(command).ended()
     };
     elsewhere("--slf nope").expect(78).says("other/nope");
-    elsewhere("").expect(1).says("--sshlogin=:");
+    elsewhere("").expect(1).says("this machine: input");
     elsewhere("-S : --log-dir logs").expect(0);
     assert!(user.path("other/logs").exists());
 }

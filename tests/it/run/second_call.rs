@@ -307,7 +307,7 @@ fn the_advice_after_an_edit_of_the_list_reads_it_again_and_keeps_the_file_of_std
         r"
 $ touch a b; printf 'a\ntypo\n' > list; worker run --retries 0 ls :::: list > out
 [exit 1]
-$ sed -i s/typo/b/ list; follow worker status --job last && xargs < out
+$ sed -i s/typo/b/ list; worker status --job last 2>&1 | sed -n 's/-- <COMMAND>/ls/p' | tail -n 1 | bash 2> log && xargs < out
 a b
 ",
     );

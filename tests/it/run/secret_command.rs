@@ -86,43 +86,33 @@ fn a_terminal_shows_the_command() {
     let (code, screen) = Terminal::run(&user.command(&format!("{line} b")), 200, 24).ended();
     assert_eq!(code, 0, "{screen}");
     assert!(screen.contains(": true SECRET {}"), "{screen}");
+
+    let edited = user.command(&line.replace("SECRET", "OTHER"));
+    let (_, screen) = Terminal::run(&edited, 200, 24).ended();
+    assert!(screen.contains("it was: true SECRET {}"), "{screen}");
 }
 
 #[test]
-fn the_advice_in_a_log_continues_the_job_by_its_name() {
-    for (list, source) in [
-        ("a\nb\n", "< list"),
-        ("a\nb\n", "-a list"),
-        ("a\nb\n", ":::: list"),
-        ("a\0b\0", "-0 < list"),
-        ("a\nb\n", "--file - < list"),
-    ] {
-        let user = User::new();
-        user.write("list", list);
-        let command = "'test {} = a -o -e fixed && echo {} # SECRET'";
-        let line = match source.strip_prefix("::::") {
-            Some(_) => format!("{command} {source}"),
-            None => format!("{source} {command}"),
-        };
+fn the_advice_in_a_log_runs_only_once_the_command_is_filled_in() {
+    let user = User::new();
+    user.write("list", "a\nb\n");
+    let command = "'test {} = a -o -e fixed && echo {} # SECRET'";
 
-        // Only the whole list brings a dropped input back.
-        let first = user.bash(&format!(
-            "worker run --retries 0 --on-failure drop {line} > out"
-        ));
-        let mut advice = first
-            .stderr
-            .lines()
-            .filter(|line| line.starts_with("  worker run"));
-        let advice = advice.next().unwrap_or_else(|| panic!("{first}"));
-        assert!(!advice.contains("SECRET"), "{advice}");
+    // Only the whole list brings a dropped input back.
+    let first = user.bash(&format!(
+        "worker run --retries 0 --on-failure drop {command} < list > out"
+    ));
+    let first = first.says("replace <COMMAND> with the job's command");
+    let advice = first
+        .stderr
+        .lines()
+        .find(|line| line.starts_with("  worker run"))
+        .unwrap();
 
-        user.bash(&format!("touch fixed; {advice}")).expect(0);
-        assert_eq!(
-            std::fs::read(user.path("out")).unwrap(),
-            b"a\nb\n",
-            "{advice}"
-        );
-    }
+    user.write("fixed", "");
+    user.bash(advice).expect(2).says("syntax error");
+    user.bash(&advice.replace("<COMMAND>", command)).expect(0);
+    assert_eq!(std::fs::read(user.path("out")).unwrap(), b"a\nb\n");
 }
 
 #[test]

@@ -50,7 +50,7 @@ fn a_job_records_its_line_as_typed_and_resumes_it() {
     );
     user.write("fixed", "");
     let resumed = user.worker("run --resume").expect(0);
-    assert_eq!(resumed.says(": --retries=0 'test -e").stdout, "c a b\n");
+    assert_eq!(resumed.stdout, "c a b\n");
 }
 
 #[test]

@@ -447,7 +447,8 @@ fn the_line_in_the_warning_redoes_the_changed_files() {
 
         let warned = user.cron(&format!("pause; echo new | tee {names}; {call}"));
         let (_, redo) = warned.stderr.split_once(advice).unwrap();
-        user.bash(redo).expect(0);
+        let command = line.strip_prefix("--output out/{} ").unwrap_or(line);
+        user.bash(&redo.replace("<COMMAND>", command)).expect(0);
 
         assert_eq!(
             user.silently(&format!("{call}; cat out/*")),

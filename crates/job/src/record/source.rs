@@ -117,12 +117,6 @@ impl Source {
         &self.lists
     }
 
-    /// Whether the list came from stdin because the command line named no other source.
-    pub(crate) fn is_implied_stdin(&self) -> bool {
-        let mut options = self.options.iter().map(Word::to_option);
-        self.lists.starts_with('<') && !options.any(|option| is_one_of(&option, &FILE_OPTIONS))
-    }
-
     /// Returns the options that say how a list is split into inputs, wherever it comes from.
     pub fn reading_options(&self) -> Vec<GivenOption> {
         let options = self.options.iter().map(Word::to_option);

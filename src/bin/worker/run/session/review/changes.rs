@@ -18,7 +18,7 @@ use wq_job::destination::current_redirection;
 use wq_job::record::Record;
 use wq_job::record::source::Source;
 use wq_job::record::word::{Word, display};
-use wq_job::shown_command::{PLACEHOLDER, shown};
+use wq_job::shown_command::or_placeholder;
 use wq_job::store::Job;
 use wq_ledger::matching::Match;
 use wq_options::name::Name;
@@ -397,7 +397,7 @@ impl Remedy {
                 "{} {} {}",
                 broker.hint("run"),
                 display(&options),
-                shown(&line.command).as_deref().unwrap_or(PLACEHOLDER)
+                or_placeholder(&line.command)
             ),
             has_output: line.output().is_some(),
             listing: job.file(LISTING),
