@@ -91,7 +91,7 @@ fn json_hint(argument: &OsString) -> Option<&'static str> {
     let mut literal = Vec::new();
     for segment in Syntax::Fields.parse(bytes) {
         match segment {
-            Segment::Field(name) if name.contains("\":") || name.contains(":\"") => {
+            Segment::Field(name) if name.contains('"') && name.contains(':') => {
                 return Some(JSON_AS_FIELD_HINT);
             }
             Segment::Text(text) => literal.extend(text),
@@ -101,7 +101,7 @@ fn json_hint(argument: &OsString) -> Option<&'static str> {
 
     let count = |brace| memchr::memchr_iter(brace, &literal).count();
     let text = argument.to_string_lossy();
-    let loses_brace = text.contains("\":") && text.contains("}}") && count(b'{') > count(b'}');
+    let loses_brace = text.contains(':') && text.contains("}}") && count(b'{') > count(b'}');
     loses_brace.then_some(LOST_BRACE_HINT)
 }
 

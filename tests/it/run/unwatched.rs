@@ -177,6 +177,7 @@ fn json_in_a_command_with_named_fields_gets_a_hint() {
         (r#"{"a":{"b":"{n}"}}"#, r#"{"a":{"b":"1"}"#, "loses a brace"),
         (r#"{"a":{n},"b":{"c":2}}"#, "", "taken for a field's name"),
         (r#"{{"a":{{"b":{n}}}}}"#, r#"{"a":{"b":1}}"#, ""),
+        ("{a:{b:{n}}}", "{a:{b:1}", "loses a brace"),
         (r#"{"a":{n}}"#, r#"{"a":1}"#, ""),
     ] {
         let ended = user.worker(&format!("run --fields --file list printf %s {json}"));
