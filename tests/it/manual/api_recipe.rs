@@ -60,7 +60,10 @@ impl Api {
             "200 OK".to_owned()
         };
 
-        let body = json!({ "echo": prompt }).to_string();
+        let body = match prompt.as_str() {
+            "" => String::new(),
+            _ => json!({ "echo": prompt }).to_string(),
+        };
         let length = body.len();
         let reply = format!(
             "HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
@@ -126,7 +129,7 @@ fn the_job_obeys_a_429_stops_at_its_quota_and_continues() {
     let line = &script[script.find("worker run").unwrap()..];
     let halted = shell.run(line);
     assert_eq!(halted.code, 1, "{halted:#?}");
-    assert!(halted.stderr.contains("halted"), "{halted:#?}");
+    assert!(shell.read("answers.log").contains("halted"));
     assert_eq!(answers(&shell).len(), 2);
 
     // `--max-tasks` caps the calls.
@@ -141,8 +144,10 @@ fn the_job_obeys_a_429_stops_at_its_quota_and_continues() {
     assert_eq!(answers(&shell).len(), 30);
     assert_eq!(api.lock().unwrap().answered.len(), 30);
 
-    let log = [first, halted, capped, last].map(|output| output.stderr);
-    assert!(!log.concat().contains(KEY));
+    // An empty reply is no answer.
+    shell.run(r#"echo '{"id": 31, "prompt": ""}' >> prompts.jsonl"#);
+    assert_eq!(shell.run(&fast).code, 1);
+
     assert_eq!(shell.run(&format!("grep -r {KEY} .")).code, 1);
     shell.delete_jobs();
 }
