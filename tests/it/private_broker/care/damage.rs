@@ -53,6 +53,7 @@ fn damaged_data_is_moved_aside_by_the_printed_lines_and_jobs_continue() {
     assert!(!listed.stderr.contains("private broker of"), "{listed}");
     fs::write(owner.path("fixed"), "").unwrap();
     let line = steps(&listed).replace("<INPUTS>", "a b");
+    let line = line.replace("<COMMAND>", "sh -e task");
     assert_eq!(shell(&owner, &line).expect(0).stdout, "b\n");
 }
 
