@@ -71,7 +71,7 @@ pub(super) fn client_cert(
     let client_cert = CertifiedKey::new(chain, signing_key);
     let is_other_key = match client_cert.keys_match() {
         Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch)) => true,
-        // It is for the broker to judge a client's certificate, and RabbitMQ accepts this version.
+        // RabbitMQ accepts a client certificate of X.509 version 1, which rustls cannot parse.
         Err(rustls::Error::InvalidCertificate(error)) if is_version_1(&error) => {
             lacks_public_key(&client_cert)
         }
