@@ -1,7 +1,6 @@
 //! One interpretation of the first lines of a CSV file: which row is the header, and how plausible that choice is.
 
-use super::header::NO_HEADER_ADVICE;
-use super::rows::malformed;
+use super::rows::{NO_HEADER_ADVICE, malformed};
 use super::sample::{Cell, SampleRow};
 use std::io;
 

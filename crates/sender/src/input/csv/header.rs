@@ -1,16 +1,12 @@
 //! Checks rows against the column names, and encodes them as JSON objects.
 
 use super::layout::CsvOptions;
-use super::rows::{Row, Rows, malformed};
+use super::rows::{NO_HEADER_ADVICE, Row, Rows, malformed};
 use csv::StringRecord;
 use serde::Serializer as _;
 use std::collections::HashSet;
 use std::io::{self, Read};
 use wq_queue::task;
-
-/// Follows any advice to give `--csv-header`, which would drop the first row of a file that has no header.
-pub(super) const NO_HEADER_ADVICE: &str =
-    "if the file has no header, use --csv-columns NAMES without --csv-header";
 
 /// The column names, from the file's header or from `--csv-columns`.
 pub(super) struct Header {

@@ -20,6 +20,10 @@ const MAX_FIELDS: usize = 16_384;
 pub(super) const QUOTES_ADVICE: &str =
     "if quotes are ordinary text in this file, use --csv-no-quotes";
 
+/// Follows any advice to give `--csv-header`, which would drop the first row of a file that has no header.
+pub(super) const NO_HEADER_ADVICE: &str =
+    "if the file has no header, use --csv-columns NAMES without --csv-header";
+
 const BACKSLASH_ESCAPE: &str = "a quote is escaped with a backslash (\\\"), but CSV needs it doubled (\"\"); \
     export the table with doubled quotes";
 
