@@ -17,20 +17,20 @@
 //! - `lookup` finds the job that a call means, and `directory` takes the call to that job's working directory.
 //! - `progress` works out how far a job has got, and `next_step` says how to continue it.
 //! - `power_cut` repairs a job's output file after its machine went down.
-//! - `listing` checks the inputs whose files a host asks for.
+//! - `input_check` checks the inputs whose files a host asks for.
 //! - `whole_line` rebuilds the command line that continues a job with its list.
 //! - `shown_command` keeps a job's command out of logs.
-//! - `list` prints the jobs, and `cleanup` deletes them.
+//! - `overview` prints the table of `worker jobs`, and `cleanup` deletes jobs.
 
 pub mod broker;
 pub mod cleanup;
 pub mod destination;
 pub mod directory;
-pub mod list;
-pub mod listing;
+pub mod input_check;
 pub mod lookup;
 pub mod next_step;
 pub mod outputs;
+pub mod overview;
 pub mod power_cut;
 pub mod progress;
 pub mod record;

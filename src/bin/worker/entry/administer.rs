@@ -12,9 +12,9 @@ use wq_base::output::Report;
 use wq_base::{ExitCode, Fault, Kind, SignalEscalation, on_signal, terms};
 use wq_job::broker::Broker;
 use wq_job::cleanup::delete::{delete_if_elsewhere, delete_queue};
-use wq_job::list::note_next_step;
 use wq_job::lookup::has_jobs;
 use wq_job::next_step::{Advice, add_job_details, note_if_done, warn_of_useless_pause};
+use wq_job::overview::note_next_step;
 use wq_job::progress::added_workers::AddedWorkers;
 use wq_job::store::Job;
 

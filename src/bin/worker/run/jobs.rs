@@ -8,7 +8,7 @@ use wq_admin::management::Address;
 use wq_admin::{self as admin, Consent};
 use wq_base::output::Report;
 use wq_base::{ExitCode, SignalEscalation, on_signal};
-use wq_job::list::{self, Deletion, ListConfig};
+use wq_job::overview::{self, Deletion, ListConfig};
 use wq_options::name::Name;
 use wq_queue::queues::QueueName;
 
@@ -21,8 +21,8 @@ pub fn list_jobs(
 ) -> anyhow::Result<ExitCode> {
     let url = given_url(common);
     let url = url.as_deref();
-    if list::has_never_run_job(url, report) {
-        list::note_other_jobs(0, url, report)?;
+    if overview::has_never_run_job(url, report) {
+        overview::note_other_jobs(0, url, report)?;
         return Ok(ExitCode::DONE);
     }
 
@@ -37,7 +37,7 @@ pub fn list_jobs(
         Err(error) => {
             // Without a broker, show what the ledgers know before failing.
             if config.deletion.is_none() {
-                list::print_from_ledgers(only, url, report);
+                overview::print_from_ledgers(only, url, report);
             }
             return Err(error);
         }
@@ -46,7 +46,7 @@ pub fn list_jobs(
     let interrupt = on_signal(SignalEscalation::FIRST, || {})?;
     let api_scheme = config.management.as_ref().map(Address::scheme);
     let connector = client.connector(admin::RETRY_FOR, &interrupt, api_scheme)?;
-    Ok(list::run(&config, &client.broker, &connector, report)?)
+    Ok(overview::run(&config, &client.broker, &connector, report)?)
 }
 
 fn deletion(args: &JobsArgs) -> Option<Deletion<'_>> {

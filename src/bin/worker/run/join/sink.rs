@@ -11,7 +11,7 @@ use std::ops::Range;
 use wq_base::output::{Report, Verbosity, stdout_fault};
 use wq_base::{Fault, InterruptHandle, Kind, WhenInterrupted, interrupt_handle};
 use wq_files::transfer::InputCheck;
-use wq_job::listing;
+use wq_job::input_check::input_check;
 use wq_job::progress::added_workers::{AddedWorkers, Membership, Success};
 use wq_job::progress::arrivals::{Arrival, Arrivals};
 use wq_job::store::Job;
@@ -229,7 +229,7 @@ impl OutcomeSink for PrintingSink<'_> {
     }
 
     fn input_check(&self) -> Option<InputCheck> {
-        Some(listing::input_check(&self.job))
+        Some(input_check(&self.job))
     }
 
     fn report(&self, progress: &Progress, output: &Output) {

@@ -14,7 +14,7 @@ use crate::run::line::call::CallOptions;
 use crate::run::reporting::failures::Failures;
 use crate::run::reporting::joblog::JobLog;
 use std::time::{Duration, Instant};
-use wq_job::listing;
+use wq_job::input_check::input_check;
 use wq_job::progress::arrivals::{Arrival, Arrivals};
 use wq_job::progress::made_files::MadeFiles;
 use wq_job::progress::other_workers::{Others, Successes};
@@ -455,7 +455,7 @@ impl OutcomeSink for LedgerSink {
     }
 
     fn input_check(&self) -> Option<InputCheck> {
-        Some(listing::input_check(&self.state().job))
+        Some(input_check(&self.state().job))
     }
 
     fn report(&self, progress: &Progress, output: &Output) {
