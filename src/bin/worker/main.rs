@@ -1,9 +1,10 @@
 //! `worker`: takes tasks from a durable queue and does them.
 //!
-//! The program parses its command line, and puts the parts in `crates/` together. Each module imports only those below it.
+//! The program parses its command line, and puts the parts in `crates/` together. It also holds the logic of `worker run`:
+//! which job a line continues, which inputs run, and what the summary says. Each module imports only those below it.
 //!
 //! - [`entry`]: the command line, which chooses one of the modules below.
-//! - [`run`]: `worker run`, which composes a sender, workers, a broker and a ledger into a whole job.
+//! - [`run`]: `worker run`, which steers a sender, workers, a broker and a ledger through a whole job.
 //! - [`consume`]: starts a worker in this process, or workers on the hosts of `-S`.
 
 #![allow(unreachable_pub, reason = "a program exports nothing")]
