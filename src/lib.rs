@@ -8,7 +8,7 @@
 //!
 //! # Example
 //!
-//! The program also depends on `clap` 4, with the feature `derive`.
+//! This program sends a task. It also depends on `clap` 4, with the feature `derive`.
 //!
 //! ```no_run
 #![doc = include_str!("../tests/it/manual/library/example.rs")]

@@ -1,6 +1,7 @@
 use clap::Parser;
 use std::time::Duration;
 use work_queue::cli::Common;
+use work_queue::task::{TaskOptions, Template};
 use work_queue::{Fault, RetryFor, interrupt_handle};
 
 /// `Options::parse()` reads `--url`, `--queue` and the other shared options.
@@ -10,17 +11,20 @@ pub struct Options {
     common: Common,
 }
 
-/// Declares the work queue, and returns the number of tasks that wait in it.
-pub fn count_tasks(Options { common }: &Options) -> Result<u32, Fault> {
+/// Declares the work queue, sends a task, and waits for the broker's confirm. Returns `false` if the queue was deleted
+/// in between, so that the task is not stored.
+pub fn send_task(Options { common }: &Options, body: &str) -> Result<bool, Fault> {
+    let timeout = Duration::from_secs(10);
+
     // Dropping the handle interrupts an attempt to connect.
     let (_handle, when_interrupted) = interrupt_handle();
-    let retry_for = RetryFor::AtMost(Duration::from_secs(10));
+    let retry_for = RetryFor::AtMost(timeout);
     let connector = common.connector("example".to_owned(), retry_for, when_interrupted, None)?;
     let mut connection = connector.connect()?;
 
     let queue = common.work_queue();
-    let (channel, _) = queue.open(&mut connection)?;
+    queue.open(&mut connection)?;
 
-    let counts = channel.inspect(queue.name.as_str())?;
-    Ok(counts.ready)
+    let task = Template::new(&TaskOptions::default()).task(body.into());
+    connection.publish(queue.name.as_str(), task.properties, &task.body, timeout)
 }

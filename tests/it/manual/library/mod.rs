@@ -5,18 +5,17 @@ mod example;
 
 use crate::env::{self, Admin};
 use clap::Parser;
-use example::{Options, count_tasks};
+use example::{Options, send_task};
 
 #[test]
-fn the_example_declares_the_queue_and_counts_its_tasks() {
+fn the_example_declares_the_queue_and_sends_a_task_that_a_worker_runs() {
     let broker = env::shared();
     let admin = Admin::new(broker, "example");
     let options = Options::parse_from(["example", "--url", &broker.url, "--queue", &admin.queue]);
 
-    assert_eq!(count_tasks(&options).unwrap(), 0);
+    assert!(send_task(&options, "Hello library").unwrap());
 
-    // The broker would drop these tasks if the example had not created the queue.
-    admin.publish(&["one", "two"]);
-    admin.wait_for_ready(2);
-    assert_eq!(count_tasks(&options).unwrap(), 2);
+    let arguments = ["--exit-when-empty", "--", "true"];
+    let ended = env::worker(broker, &admin.queue, &arguments).ended();
+    assert_eq!(ended.expect(0).bodies("done"), ["Hello library"]);
 }
