@@ -226,3 +226,33 @@ fn the_help_of_a_run_is_complete_and_in_its_own_terms() {
         assert!(!long.contains(word), "{word}: {long}");
     }
 }
+
+#[test]
+fn the_help_subcommand_prints_the_long_help() {
+    for names in [&[][..], &["run"], &["broker"], &["dead", "replay"]] {
+        let by_subcommand = output("worker", &[&["help"], names].concat());
+        let by_option = output("worker", &[names, &["--help"]].concat());
+        assert_eq!(by_subcommand, by_option, "{names:?}");
+    }
+
+    let main_help = output("worker", &["--help"]);
+    assert_eq!(output("worker", &["help", "help"]), main_help);
+}
+
+#[test]
+fn a_guessed_subcommand_leads_to_the_real_one() {
+    for (line, advice) in [
+        ("top", "`worker status --watch`"),
+        ("help top", "there is no subcommand `top`"),
+        ("help dead run", "there is no subcommand `run`"),
+        ("-q videos help", "write `help` first"),
+        ("dead help", "write `help` first"),
+    ] {
+        let mut command = command("worker");
+        command.args(line.split(' '));
+
+        let ended = spawn(command).ended().expect(2).says(advice);
+
+        assert!(!ended.stderr.contains("put `--`"), "{ended}");
+    }
+}

@@ -2,11 +2,11 @@
 
 use super::admin_args::{AdminCommand, AdminFlags};
 use super::broker_args::BrokerArgs;
-use super::guesses;
+use super::{guesses, help_subcommand};
 use crate::consume::{HOST_LIST_TIP, WorkerArgs};
 use crate::run::{self, JobsArgs, RunArgs};
 use clap::builder::Resettable;
-use clap::{Command, Parser, Subcommand};
+use clap::{Command, CommandFactory as _, Parser, Subcommand};
 use std::ffi::OsString;
 use work_queue::cli::{CommandLine, Common};
 use wq_admin::AdminAction;
@@ -136,6 +136,10 @@ impl CommandLine for EntryArgs {
         arguments: &[OsString],
         mut parse: impl FnMut(&[OsString]) -> Result<Self, clap::Error>,
     ) -> Result<Vec<OsString>, String> {
+        if help_subcommand::is_called(arguments) {
+            return help_subcommand::rewrite(arguments, &Self::command());
+        }
+
         run::disambiguate(arguments, is_job, |words| {
             match parse(words).map(|args| args.subcommand) {
                 Ok(Some(WorkerCommand::Run(args))) => Ok(args),

@@ -13,6 +13,10 @@ pub(super) fn tip(word: &str, subcommand: Option<&str>) -> Option<&'static str> 
         (None, "failed" | "failures" | "errors") => "`worker dead` shows what has failed, and why",
         (None | Some("jobs"), "list" | "queues") => "`worker jobs` lists the jobs",
         (None, "progress" | "stats") => "`worker status` shows the progress",
+        (None, "top" | "watch" | "monitor") => {
+            "`worker status --watch` shows the workers and their tasks"
+        }
+        (_, "help") => "write `help` first, as in `worker help` or `worker help dead`",
         (Some("broker"), "start" | "up" | "url") => {
             "`worker broker` alone starts the broker, and prints its URL"
         }

@@ -5,6 +5,7 @@ mod administer;
 mod args;
 mod broker_args;
 mod guesses;
+mod help_subcommand;
 mod helpers;
 mod likely_job;
 
