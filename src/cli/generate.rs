@@ -9,9 +9,9 @@ use clap::ValueEnum as _;
 use clap_complete::Shell;
 use std::fs;
 use std::io::{self, Write as _};
-use std::path::Path;
-use wq_base::output::stdout_fault;
-use wq_base::{ExitCode, Fault, Kind, stdio};
+use std::path::{self, Path};
+use wq_base::output::{Report, stdout_fault};
+use wq_base::{ExitCode, Fault, Kind, quoted, stdio};
 
 /// Writes the completion script or manual page that `what` selects to stdout.
 pub(super) fn print<C: CommandLine>(what: Generate) -> Result<ExitCode> {
@@ -21,7 +21,7 @@ pub(super) fn print<C: CommandLine>(what: Generate) -> Result<ExitCode> {
 }
 
 /// Installs the shell completions and the manual page under `prefix`, such as `~/.local`.
-pub(super) fn install<C: CommandLine>(prefix: &Path) -> Result<ExitCode> {
+pub(super) fn install<C: CommandLine>(prefix: &Path, report: &Report) -> Result<ExitCode> {
     let command = C::command();
     for what in Generate::value_variants() {
         let path = prefix.join("share").join(what.path(command.get_name()));
@@ -34,7 +34,19 @@ pub(super) fn install<C: CommandLine>(prefix: &Path) -> Result<ExitCode> {
         })?;
     }
 
+    report.note(&manual_path_advice(prefix));
     Ok(ExitCode::DONE)
+}
+
+/// man searches only beside the directories in `PATH`, unless `MANPATH` names further ones. A final colon keeps its
+/// usual directories.
+fn manual_path_advice(prefix: &Path) -> String {
+    let pages = prefix.join("share/man");
+    let pages = path::absolute(&pages).unwrap_or(pages);
+    format!(
+        "if man does not find the pages, add this line to your shell's startup file: export MANPATH={}:$MANPATH",
+        quoted(pages.as_os_str().as_encoded_bytes())
+    )
 }
 
 fn text<C: CommandLine>(what: Generate) -> io::Result<String> {

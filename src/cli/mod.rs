@@ -57,7 +57,7 @@ pub fn main<P: CommandLine>(
 
     let result = match (common.generate, &common.generate_to) {
         (Some(what), _) => generate::print::<P>(what),
-        (None, Some(prefix)) => generate::install::<P>(prefix),
+        (None, Some(prefix)) => generate::install::<P>(prefix, &report),
         (None, None) => run(&args, &mut report),
     };
 

@@ -256,3 +256,23 @@ fn a_guessed_subcommand_leads_to_the_real_one() {
         assert!(!ended.stderr.contains("put `--`"), "{ended}");
     }
 }
+
+#[test]
+#[ignore = "needs man"]
+fn the_advice_after_installing_lets_man_find_the_pages() {
+    env::require_program("man");
+    let directory = tempfile::tempdir().unwrap();
+    let mut install = command("worker");
+    install.args(["--generate-to", "my prefix"]);
+    install.current_dir(&directory);
+    let installed = spawn(install).ended().expect(0);
+
+    let (_, advice) = installed.stderr.trim_end().rsplit_once(": ").unwrap();
+    let mut man = Command::new("sh");
+    man.args(["-c", &format!("{advice}; man -w worker")]);
+    man.env_remove("MANPATH");
+    let found = spawn(man).ended().expect(0);
+
+    let page = "/my prefix/share/man/man1/worker.1\n";
+    assert!(found.stdout.ends_with(page), "{found}");
+}
