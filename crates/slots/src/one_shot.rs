@@ -15,6 +15,7 @@ use rustix::event::PollFlags;
 use rustix::process::test_kill_process_group;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use wq_base::terms::Term;
 use wq_base::{Fault, Kind};
 use wq_queue::task::Task;
 use wq_template::Unfilled;
@@ -45,8 +46,11 @@ const LATE_OUTPUT: &str = "a command has left a process running in the backgroun
 const NEEDLESS_WAIT: &str = "a command has left a process running in the background, which delays the worker by up to \
     a second; to avoid the wait, redirect that process's stdout and stderr";
 
-const QUOTED_CSV: &str = "a task looks like CSV with quotes, which --colsep does not interpret; read the \
-    file with `worker run --csv FILE`, or with `new_task --csv FILE` and `worker --fields`";
+const QUOTED_CSV: Term = Term(
+    "a task looks like CSV with quotes, which --colsep does not interpret; read the file with `worker run --csv \
+     FILE`, or with `new_task --csv FILE` and `worker --fields`",
+    "an input looks like CSV with quotes, which --colsep does not interpret; read the file with `worker run --csv FILE`",
+);
 
 const INPUT_AS_OPTION: &str = "an input begins with a dash, so the command may take it for an option; \
     options of `worker run` go before the command; for a file name, write `./{}`, or `-- {}` if the command accepts that";
@@ -105,7 +109,7 @@ fn warn_about_input(slot: &Slot, job: &DeliveredTask) {
     let command = slot.command();
 
     if command.splits_quoted_csv(job.task.item()) {
-        slot.warn_once(QUOTED_CSV);
+        slot.warn_once(QUOTED_CSV.as_str());
     }
     if let Some(warning) = command.terminator_warning(job.task.item()) {
         slot.warn_always_once(warning);

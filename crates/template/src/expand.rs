@@ -5,15 +5,22 @@ use crate::line::{Line, quoted_value};
 use crate::parse::{Segment, Syntax};
 use crate::values::{Input, Values, columns};
 use std::ffi::{CString, OsString};
+use wq_base::terms::Term;
 use wq_base::{line, quoted};
 
 const HAS_NUL: &str = "the body contains a NUL byte, so it cannot replace {} in an argument";
 
-const SEVERAL_LINES: &str = "a task has several lines, but a placeholder takes them as one value, so the command may \
-    miss some lines; for the groups of `new_task -n`, let the command read the lines from stdin, for example with \
-    xargs";
-const FINAL_NEWLINE: &str = "a task ends with a newline, which a placeholder passes on as part of the value; `new_task \
-    --file` sends lines without their newline, unlike --body-file";
+const SEVERAL_LINES: Term = Term(
+    "a task has several lines, but a placeholder takes them as one value, so the command may miss some lines; for the \
+     groups of `new_task -n`, let the command read the lines from stdin, for example with xargs",
+    "an input has several lines, but a placeholder takes them as one value, so the command may miss some lines; for the \
+     groups of -n, add --stdin and let the command read the lines, for example with xargs",
+);
+const FINAL_NEWLINE: Term = Term(
+    "a task ends with a newline, which a placeholder passes on as part of the value; `new_task --file` sends lines \
+     without their newline, unlike --body-file",
+    "an input ends with a newline, which a placeholder passes on as part of the value",
+);
 
 /// The parsed arguments of a command.
 pub struct Arguments {
@@ -135,8 +142,10 @@ impl Arguments {
         }
 
         match body {
-            [rest @ .., end @ (b'\n' | b'\0')] if rest.contains(end) => Some(SEVERAL_LINES),
-            [.., b'\n'] => Some(FINAL_NEWLINE),
+            [rest @ .., end @ (b'\n' | b'\0')] if rest.contains(end) => {
+                Some(SEVERAL_LINES.as_str())
+            }
+            [.., b'\n'] => Some(FINAL_NEWLINE.as_str()),
             _ => None,
         }
     }

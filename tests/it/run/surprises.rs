@@ -166,3 +166,21 @@ fn the_advice_of_a_refusal_works() {
         .expect(78)
         .says("export -f f");
 }
+
+#[test]
+fn the_hints_of_a_run_do_not_advise_new_task() {
+    let user = User::new();
+    user.write("list.json", "[\n{\"a\": 1}\n]\n");
+
+    for (arguments, hint) in [
+        ("true < list.json", "| worker run --fields COMMAND`"),
+        ("--csv list.json true", "| worker run --fields COMMAND`"),
+        ("--colsep , true {1} ::: '\"a,b\",c'", "--csv FILE`"),
+        ("true {} ::: $'a\\nb\\n' c", "add --stdin"),
+        ("true {} ::: $'a\\n' b", "ends with a newline"),
+    ] {
+        let ended = user.bash(&format!("worker run {arguments}")).says(hint);
+
+        assert!(!ended.stderr.contains("new_task"), "{ended}");
+    }
+}

@@ -8,6 +8,7 @@ mod csv;
 mod file;
 mod filter;
 mod groups;
+mod json_advice;
 mod lines;
 mod list;
 mod pending;

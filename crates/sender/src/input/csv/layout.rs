@@ -4,6 +4,7 @@
 use super::candidate::Candidate;
 use super::rows::{Quotes, malformed};
 use super::sample::{read_lines, sample_rows};
+use crate::input::json_advice::pipeline;
 use std::cmp::Reverse;
 use std::io::{self, Read};
 
@@ -166,14 +167,12 @@ fn has_header_and_row(sample: &[u8], lines: u64, options: &CsvOptions) -> bool {
 }
 
 /// Returns advice on how to send the input without `--csv`, if `sample` starts like JSON.
-fn json_advice(sample: &[u8]) -> Option<&'static str> {
+fn json_advice(sample: &[u8]) -> Option<String> {
     let mut tokens = sample.iter().filter(|byte| !byte.is_ascii_whitespace());
     match (tokens.next()?, tokens.next()?) {
-        (b'{', b'"') if sample.starts_with(b"{\"") => Some("send it with --file"),
-        (b'{', b'"') => Some("send it with `jq -c . FILE | new_task --file -`"),
-        (b'[', b'{' | b'[' | b'"') => {
-            Some("send its elements with `jq -c '.[]' FILE | new_task --file -`")
-        }
+        (b'{', b'"') if sample.starts_with(b"{\"") => Some("send it with --file".to_owned()),
+        (b'{', b'"') => Some(format!("send it with {}", pipeline("."))),
+        (b'[', b'{' | b'[' | b'"') => Some(format!("send its elements with {}", pipeline("'.[]'"))),
         _ => None,
     }
 }

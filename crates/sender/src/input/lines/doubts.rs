@@ -1,5 +1,6 @@
 //! Warns about lines that are sent as they are, but may not be the tasks that the user means.
 
+use crate::input::json_advice::pipeline;
 use memchr::memchr3_iter;
 use wq_base::BOM;
 
@@ -73,7 +74,7 @@ fn pretty_json_warning(first_line: &[u8]) -> Option<String> {
         _ => return None,
     };
     Some(format!(
-        "the list looks like pretty-printed JSON, but each line is sent as a task; use \
-         `jq -c {filter} FILE | new_task --file -`"
+        "the list looks like pretty-printed JSON, but each line is sent as a task; use {}",
+        pipeline(filter)
     ))
 }
