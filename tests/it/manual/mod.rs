@@ -114,42 +114,70 @@ fn the_readme_is_short() {
     assert!(lines <= 106, "README.md has {lines} lines");
 }
 
-#[test]
-fn the_changelog_begins_with_this_version() {
+/// The versions in the changelog, newest first.
+fn releases() -> Vec<String> {
     let changelog = fs::read_to_string(env::root().join("CHANGELOG.md")).unwrap();
     let headings = changelog
         .lines()
         .filter_map(|line| line.strip_prefix("## "));
-    let mut releases = headings.filter(|heading| *heading != "Unreleased");
-    assert_eq!(releases.next(), Some(env!("CARGO_PKG_VERSION")));
+    headings
+        .filter(|heading| *heading != "Unreleased")
+        .map(|heading| heading.split(' ').next().unwrap().to_owned())
+        .collect()
+}
+
+#[test]
+fn the_changelog_begins_with_this_version() {
+    assert_eq!(releases()[0], env!("CARGO_PKG_VERSION"));
+}
+
+/// A release cannot name its own commit, so the check may name the release before, until the next changes begin.
+#[test]
+fn the_check_of_the_library_keeps_up_with_the_changelog() {
+    let script = fs::read_to_string(env::root().join("scripts/check/library")).unwrap();
+    let (before, _) = script.split_once(".\nRELEASE = ").unwrap();
+    let (_, checked) = before.rsplit_once(' ').unwrap();
+
+    let changelog = fs::read_to_string(env::root().join("CHANGELOG.md")).unwrap();
+    let has_later_changes = changelog.contains("\n## Unreleased\n");
+    let releases = releases();
+    let allowed = &releases[..if has_later_changes { 1 } else { 2 }];
+
+    assert!(
+        allowed.iter().any(|release| release == checked),
+        "RELEASE in scripts/check/library is {checked}, but must be one of {allowed:?}"
+    );
 }
 
 #[test]
 fn the_readme_links_to_every_page() {
     let readme = prose(&env::root().join("README.md"));
-    for page in manual() {
+
+    // Only upgrading.md links to the steps for the oldest releases.
+    let pages = manual().into_iter();
+    for page in pages.filter(|page| !page.ends_with("upgrading-0.x.md")) {
         let link = format!("({})", page.strip_prefix(env::root()).unwrap().display());
         assert!(readme.contains(&link), "README.md lacks {link}");
     }
 }
 
 #[test]
-fn only_the_upgrade_steps_name_old_releases() {
-    let changelog = fs::read_to_string(env::root().join("CHANGELOG.md")).unwrap();
-    let headings = changelog
-        .lines()
-        .filter_map(|line| line.strip_prefix("## "));
-    let versions = headings.filter_map(|heading| heading.split(' ').next());
-    let old: Vec<&str> = versions
-        .skip_while(|version| *version != env!("CARGO_PKG_VERSION"))
-        .skip(1)
-        .collect();
+fn only_the_upgrade_steps_and_measurements_name_old_releases() {
+    let old = &releases()[1..];
+    let is_measurement =
+        |line: &str| line.starts_with("Measured with ") || line.starts_with("- ours: ");
+    let has_upgrade_steps = |page: &PathBuf| page.to_str().unwrap().contains("docs/upgrading");
 
     let pages = manual().into_iter().chain([env::root().join("README.md")]);
-    for page in pages.filter(|page| !page.ends_with("upgrading.md")) {
+    for page in pages.filter(|page| !has_upgrade_steps(page)) {
         let text = fs::read_to_string(&page).unwrap();
-        let mut numbers = text.split(|c: char| !c.is_ascii_digit() && c != '.');
-        let found = numbers.find(|number| old.contains(&number.trim_matches('.')));
+        let lines = text.lines().filter(|line| !is_measurement(line));
+        let mut numbers =
+            lines.flat_map(|line| line.split(|c: char| !c.is_ascii_digit() && c != '.'));
+        let found = numbers.find(|number| {
+            old.iter()
+                .any(|release| release == number.trim_matches('.'))
+        });
         assert_eq!(found, None, "{}", page.display());
     }
 }
