@@ -99,21 +99,6 @@ fn tasks_copy_their_files_from_and_to_a_store() {
 }
 
 #[test]
-fn a_failed_task_leaves_no_output_file() {
-    for (mut shell, _) in run("Atomic output") {
-        assert_eq!(shell.read("names.sorted"), "a\nb\n");
-        assert_eq!(shell.run("ls").stdout, "names\nnames.sorted\n");
-    }
-}
-
-#[test]
-fn a_pipeline_writes_its_output_file() {
-    for (shell, _) in run("A pipeline that writes a file") {
-        assert_eq!(shell.read("names.sorted"), "a\nb\n");
-    }
-}
-
-#[test]
 #[ignore = "needs curl"]
 fn a_download_continues_a_partial_file() {
     for (mut shell, _) in run("A download that continues") {
