@@ -33,7 +33,7 @@ OLD_ADDRESSES = {
     "/docs/guide/morning-after/": "/docs/guide/failures/#what-failed",
     "/docs/history/#the-summary": "/docs/reference/watching/#history",
     "/docs/waiting/#what-wait-can-see": "/docs/reference/limits/#what-wait-cannot-see",
-    "/docs/upgrading-from-0.1/#from-f87a397": "/docs/upgrading/#from-f87a397",
+    "/docs/upgrading-from-0.1/#from-f87a397": "/docs/upgrading-0.x/#from-f87a397",
 }
 REFERENCE = "/docs/cli/"
 PICTURED = ["/", REFERENCE, "/docs/guide/several-machines/", "/docs/reference/limits/", "/docs/permissions/"]

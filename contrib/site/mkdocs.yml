@@ -67,6 +67,7 @@ nav:
       - docs/permissions.md
       - docs/benchmarks.md
       - docs/upgrading.md
+      - docs/upgrading-0.x.md
       - CHANGELOG.md
       - SECURITY.md
   - Internals:
