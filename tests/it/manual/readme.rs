@@ -53,7 +53,7 @@ fn shell(owner: &Owner, hosts: &Hosts, script: &str) -> Command {
 
 /// The script that types the examples. The job on the user's files must fail, and every other line must succeed.
 fn examples() -> String {
-    let (typed, _) = transcript(part("## The queue", "## Speed"));
+    let (typed, _) = transcript(part("## A job", "## Speed"));
 
     let mut script = FILES.to_owned();
     for line in typed {
@@ -69,7 +69,7 @@ fn examples() -> String {
 /// The script that follows the advice on power cuts: it repeats the example before that advice, with further options.
 fn advice() -> String {
     assert!(README.contains(&format!("`{QUORUM}` to both commands")));
-    let (typed, _) = transcript(part("## Real work", "Failed tasks"));
+    let (typed, _) = transcript(part("For real work", "Tasks survive"));
 
     let mut script = "rm *.mp4\n".to_owned();
     for line in typed {
@@ -91,9 +91,12 @@ fn the_examples_work_in_their_order() {
         .expect(0);
 
     assert!(ended.stdout.contains("\none\ntwo\n"), "{ended}");
-    let read = |name| fs::read_to_string(owner.path(name)).unwrap();
-    let results = ["a.mp4", "b c.mp4", "a.webm", "b c.webm", "log"].map(read);
-    assert_eq!(results, ["one\n", "two\n", "one\n", "two\n", "order\n"]);
+    let read = |name: String| fs::read_to_string(owner.path(&name)).unwrap();
+    for extension in ["webm", "mp4", "mkv"] {
+        let results = ["a", "b c"].map(|name| read(format!("{name}.{extension}")));
+        assert_eq!(results, ["one\n", "two\n"], "{extension}");
+    }
+    assert_eq!(read("log".to_owned()), "order\n");
 
     check_notes_on_the_failed_job(&owner, &hosts);
 }
@@ -137,8 +140,8 @@ fn check_notes_on_the_failed_job(owner: &Owner, hosts: &Hosts) {
 }
 
 #[test]
-fn the_first_example_shows_its_real_output() {
-    let (typed, shown) = transcript(part("## The queue", "```text"));
+fn the_example_of_the_queue_shows_its_real_output() {
+    let (typed, shown) = transcript(part("## The queue", "For real work"));
     let (start_broker, typed) = typed.split_first().unwrap();
     assert!(start_broker.contains("$(worker broker)"));
 
@@ -147,4 +150,19 @@ fn the_first_example_shows_its_real_output() {
 
     let printed = output.stdout.replace(&shell.admin().queue, "task_queue");
     assert_eq!(printed.lines().collect::<Vec<_>>(), shown);
+}
+
+#[test]
+fn the_first_screen_has_the_recording_and_a_job_with_its_summary() {
+    let first_screen: Vec<&str> = README.lines().take(40).collect();
+    let first_screen = first_screen.join("\n");
+
+    for text in [
+        "(docs/demo.svg)",
+        "$ worker run ",
+        " done, after ",
+        "## The queue",
+    ] {
+        assert!(first_screen.contains(text), "{text}");
+    }
 }
