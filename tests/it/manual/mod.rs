@@ -111,7 +111,7 @@ fn links_lead_to_files_and_headings() {
 fn the_readme_is_short() {
     let readme = fs::read_to_string(env::root().join("README.md")).unwrap();
     let lines = readme.lines().count();
-    assert!(lines <= 114, "README.md has {lines} lines");
+    assert!(lines <= 111, "README.md has {lines} lines");
 }
 
 /// The versions in the changelog, newest first.
