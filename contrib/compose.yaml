@@ -3,7 +3,7 @@
 #   docker compose -f contrib/compose.yaml up -d
 #   docker compose -f contrib/compose.yaml run --rm worker new_task --queue-type quorum 'A very hard task...'
 #   docker compose -f contrib/compose.yaml logs -f worker
-#   docker compose -f contrib/compose.yaml run --rm worker worker --status
+#   docker compose -f contrib/compose.yaml run --rm worker worker status
 #   docker compose -f contrib/compose.yaml down        # with -v the queue goes, too
 #
 # Other tools send tasks from outside once `ports` below is no comment any more; then set
