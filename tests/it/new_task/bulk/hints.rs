@@ -33,8 +33,8 @@ fn a_terminal_is_advised_to_cancel_with_the_subcommand() {
     let hint = hint.lines().next().unwrap();
     assert!(hint.contains("cancel --batch "), "{screen}");
 
-    let mut cancel = env::on("worker", &broker.url, &admin.queue);
-    cancel.args(hint.split(' '));
+    let mut cancel = env::command("worker");
+    cancel.args(["--url", &broker.url]).args(hint.split(' '));
     env::spawn(cancel).ended().expect(0);
     let worker = env::worker(broker, &admin.queue, &["--exit-when-empty", "--", "true"]);
     assert_eq!(worker.ended().expect(0).bodies("cancelled"), ["a", "b"]);
