@@ -4,7 +4,6 @@ use crate::counts::{ResultCounts, SendCounts};
 use crate::results::{Progress, ResultFormat, Stall, TaskResult};
 use serde_json::json;
 use std::fmt::Write as _;
-use std::io::{self, IsTerminal as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -206,15 +205,9 @@ impl<'a> Reporter<'a> {
             return;
         }
 
-        // Scripts find the batch ID by searching stderr for the flag, as the manual has advised.
-        let request = if io::stderr().is_terminal() {
-            "cancel --batch"
-        } else {
-            "--cancel-batch"
-        };
-
+        // The manual has told scripts to search stderr for this flag. Under `docker run -t`, even a terminal feeds a script.
         let queue = &self.config.queue.name;
-        let command = queue.hint("worker", &format!("{request} {batch}"));
+        let command = queue.hint("worker", &format!("--cancel-batch {batch}"));
         let line = format!("to cancel {subject}: {command}");
         self.bar.suspend(|| self.report.line_on_stderr(&line));
     }

@@ -72,10 +72,7 @@ fn follow(owner: &Owner, page: &str) {
     let (typed, shown) = transcript(page);
     let fails = format!("{FAILING} && exit 9 || [ $? = 1 ]");
     let ended = paste(owner, &typed.join("\n").replace(FAILING, &fails));
-
-    // The guide shows the hint that a terminal gets.
-    let stdout = ended.stdout.replace("--cancel-batch", "cancel --batch");
-    let mut printed = stdout.lines().map(constant_part);
+    let mut printed = ended.stdout.lines().map(constant_part);
     for line in shown {
         let expected = constant_part(line);
         assert!(printed.any(|it| it == expected), "{line}\n{ended}");

@@ -1,6 +1,6 @@
 //! The sender's hints and warnings on stderr.
 
-use crate::env::{self, Admin, Kind, Terminal};
+use crate::env::{self, Admin, Kind};
 use std::io::Write as _;
 
 #[test]
@@ -17,27 +17,6 @@ fn the_batch_id_comes_first_and_the_summary_last() {
         ended.stderr.lines().last(),
         Some("sent 1, confirmed 1, failed 0")
     );
-}
-
-#[test]
-fn a_terminal_is_advised_to_cancel_with_the_subcommand() {
-    let broker = env::shared();
-    let admin = Admin::new(broker, "batch-hint");
-    let mut send = env::on("new_task", &broker.url, &admin.queue);
-    send.args(["--each", "a", "b"]);
-
-    let (code, screen) = Terminal::run(&send, 200, 24).ended();
-
-    assert_eq!(code, 0, "{screen}");
-    let (_, hint) = screen.split_once("these tasks: worker ").unwrap();
-    let hint = hint.lines().next().unwrap();
-    assert!(hint.contains("cancel --batch "), "{screen}");
-
-    let mut cancel = env::command("worker");
-    cancel.args(["--url", &broker.url]).args(hint.split(' '));
-    env::spawn(cancel).ended().expect(0);
-    let worker = env::worker(broker, &admin.queue, &["--exit-when-empty", "--", "true"]);
-    assert_eq!(worker.ended().expect(0).bodies("cancelled"), ["a", "b"]);
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! The flags, such as `--status`, that do the same as administrative subcommands and are kept because
-//! scripts use them. The help lists only `--cancel-batch`, because `new_task` suggests that flag in a log.
+//! scripts use them. The help lists only `--cancel-batch`, because `new_task` suggests that flag.
 
 use super::batch::batch_id;
 use super::subcommands::{consent, refresh, task_id};
