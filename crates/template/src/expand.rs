@@ -14,7 +14,7 @@ const SEVERAL_LINES: Term = Term(
     "a task has several lines, but a placeholder takes them as one value, so the command may miss some lines; for the \
      groups of `new_task -n`, let the command read the lines from stdin, for example with xargs",
     "an input has several lines, but a placeholder takes them as one value, so the command may miss some lines; for the \
-     groups of -n, add --stdin and let the command read the lines, for example with xargs",
+     groups of -n, leave the placeholder out and read stdin, for example with xargs",
 );
 const FINAL_NEWLINE: Term = Term(
     "a task ends with a newline, which a placeholder passes on as part of the value; `new_task --file` sends lines \

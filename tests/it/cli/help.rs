@@ -237,6 +237,7 @@ fn the_help_subcommand_prints_the_long_help() {
 
     let main_help = output("worker", &["--help"]);
     assert_eq!(output("worker", &["help", "help"]), main_help);
+    assert_eq!(output("worker", &["help", "-q", "videos"]), main_help);
 }
 
 #[test]

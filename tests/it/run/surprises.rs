@@ -176,7 +176,7 @@ fn the_hints_of_a_run_do_not_advise_new_task() {
         ("true < list.json", "| worker run --fields COMMAND`"),
         ("--csv list.json true", "| worker run --fields COMMAND`"),
         ("--colsep , true {1} ::: '\"a,b\",c'", "--csv FILE`"),
-        ("true {} ::: $'a\\nb\\n' c", "add --stdin"),
+        ("-n 2 --stdin true {} ::: a b", "leave the placeholder out"),
         ("true {} ::: $'a\\n' b", "ends with a newline"),
     ] {
         let ended = user.bash(&format!("worker run {arguments}")).says(hint);

@@ -16,7 +16,8 @@ pub(super) fn rewrite(arguments: &[OsString], program: &Command) -> Result<Vec<O
     let mut command = program;
 
     let words = arguments.iter().skip(1).map(|word| word.to_string_lossy());
-    for name in words.filter(|word| !matches!(&**word, "help" | "-h" | "--help")) {
+    let before_options = words.take_while(|word| !word.starts_with('-'));
+    for name in before_options.filter(|word| word != "help") {
         command = command.find_subcommand(&*name).ok_or_else(|| {
             format!("there is no subcommand `{name}`; `worker help` lists the subcommands")
         })?;
