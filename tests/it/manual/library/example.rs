@@ -1,5 +1,6 @@
 use clap::Parser;
 use std::time::Duration;
+use work_queue::base::Kind;
 use work_queue::cli::Common;
 use work_queue::task::{TaskOptions, Template};
 use work_queue::{Fault, RetryFor, interrupt_handle};
@@ -11,9 +12,8 @@ pub struct Options {
     common: Common,
 }
 
-/// Declares the work queue, sends a task, and waits for the broker's confirm. Returns `false` if the queue was deleted
-/// in between, so that the task is not stored.
-pub fn send_task(Options { common }: &Options, body: &str) -> Result<bool, Fault> {
+/// Declares the work queue, sends a task, and waits for the broker's confirm.
+pub fn send_task(Options { common }: &Options, body: &str) -> Result<(), Fault> {
     let timeout = Duration::from_secs(10);
 
     // Dropping the handle interrupts an attempt to connect.
@@ -26,5 +26,10 @@ pub fn send_task(Options { common }: &Options, body: &str) -> Result<bool, Fault
     queue.open(&mut connection)?;
 
     let task = Template::new(&TaskOptions::default()).task(body.into());
-    connection.publish(queue.name.as_str(), task.properties, &task.body, timeout)
+    let is_stored =
+        connection.publish(queue.name.as_str(), task.properties, &task.body, timeout)?;
+    if !is_stored {
+        return Err(Fault::new(Kind::Queue, "the queue was deleted"));
+    }
+    Ok(())
 }

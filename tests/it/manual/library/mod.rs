@@ -13,7 +13,7 @@ fn the_example_declares_the_queue_and_sends_a_task_that_a_worker_runs() {
     let admin = Admin::new(broker, "example");
     let options = Options::parse_from(["example", "--url", &broker.url, "--queue", &admin.queue]);
 
-    assert!(send_task(&options, "Hello library").unwrap());
+    send_task(&options, "Hello library").unwrap();
 
     let arguments = ["--exit-when-empty", "--", "true"];
     let ended = env::worker(broker, &admin.queue, &arguments).ended();
