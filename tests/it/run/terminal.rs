@@ -213,3 +213,25 @@ fn two_runs_in_a_pipeline_keep_their_summaries_whole() {
         assert!(rest.is_some_and(|it| !it.contains(' ')), "{screen}");
     }
 }
+
+#[test]
+#[ignore = "slow"]
+fn no_redraw_of_the_next_program_comes_between_an_erasure_and_its_message() {
+    let user = User::new();
+    user.write(
+        "redraw",
+        r"bar=$(printf '%78s' | tr ' ' '#')
+        until [ -e go ]; do sleep 0.02; done
+        until [ -e ended ]; do printf '\r\033[2K%s\r' $bar >&2; done
+        printf '\033[2K' >&2",
+    );
+
+    let run = "worker run --verbose --backoff 100ms './task {}; false' ::: a b c";
+    let line = format!("({run}; touch ended) | sh redraw; echo $?-ended");
+    let (terminal, _) = typed(&user, &line);
+    user.write("go", "");
+
+    let screen = terminal.shows("0-ended");
+    assert!(screen.contains("3 failed"), "{screen}");
+    assert!(!screen.contains('#'), "{screen}");
+}

@@ -363,8 +363,7 @@ impl Report {
     /// Writes `line` to stderr in a single call, so that no other process's output lands inside the line.
     fn write_to_stderr(&self, line: String) {
         // A failure to write to stderr cannot be reported.
-        let write = || drop(stdio::stderr().write_all((line + "\n").as_bytes()));
-        self.bar.suspend(write);
+        let _ = self.bar.write_to_stderr(&(line + "\n"));
     }
 }
 

@@ -1,9 +1,11 @@
 //! The live progress display of a whole job. One thread draws it, while other threads print above it.
 
 use super::rows::Rows;
-use super::{AfterMeter, erase_line, fresh_line, is_drawn, is_dumb, is_in_background};
-use crate::lock;
+use super::{
+    AfterMeter, ERASE_LINE, erase_line, fresh_line, is_drawn, is_dumb, is_in_background, may_erase,
+};
 use crate::output::is_stdout_piped;
+use crate::{lock, stdio};
 use console::Term;
 use std::io::{self, Write as _};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
@@ -67,10 +69,20 @@ impl JobBar {
     /// `print` must not use this display.
     pub fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
         self.make_way(|has_meter| {
-            if has_meter {
+            if has_meter || *SHARES_TERMINAL {
                 erase_line();
             }
             print()
+        })
+    }
+
+    /// Writes `text` to stderr, as [`Self::suspend`] would. The erasure of the current line is part of the same write,
+    /// because the next program of a pipeline could redraw its display between two writes.
+    pub(crate) fn write_to_stderr(&self, text: &str) -> io::Result<()> {
+        self.make_way(|has_meter| {
+            let erases = (has_meter || *SHARES_TERMINAL) && may_erase();
+            let erasure = if erases { ERASE_LINE } else { "" };
+            stdio::stderr().write_all([erasure, text].concat().as_bytes())
         })
     }
 
@@ -87,7 +99,12 @@ impl JobBar {
         if is_meter {
             print(self.hide_during(|state| std::mem::replace(&mut state.has_meter, true)))
         } else {
-            self.make_way(print)
+            self.make_way(|has_meter| {
+                if *SHARES_TERMINAL && !has_meter {
+                    erase_line();
+                }
+                print(has_meter)
+            })
         }
     }
 
@@ -96,23 +113,17 @@ impl JobBar {
     fn make_way<T>(&self, print: impl FnOnce(bool) -> T) -> T {
         let mut state = self.state();
         let has_meter = std::mem::take(&mut state.has_meter);
-        let print = || {
-            if *SHARES_TERMINAL && !has_meter {
-                erase_line();
-            }
-            print(has_meter)
-        };
 
         let rows = match &state.rows {
             Some(rows) if !is_in_background(io::stderr()) => rows,
             _ => {
                 drop(state);
-                return print();
+                return print(has_meter);
             }
         };
 
         rows.suspend(|| {
-            let result = print();
+            let result = print(has_meter);
             // Move to a new line before the display is redrawn, because a command's last line may lack a newline.
             let _ = io::stderr().write_all(&fresh_line(&Term::stderr()));
             result

@@ -23,6 +23,9 @@ use std::time::{Duration, Instant};
 /// The redraw interval. Ten frames per second look smooth at negligible cost.
 pub const TICK: Duration = Duration::from_millis(100);
 
+/// The control sequence that erases the cursor's line from the cursor on.
+const ERASE_LINE: &str = "\x1b[K";
+
 /// The progress bar of `new_task`, `worker dead` and `worker jobs`.
 pub struct SendBar {
     bar: ForegroundBar,
@@ -145,9 +148,14 @@ fn is_dumb() -> bool {
 
 /// Erases the cursor's line from the cursor on, if stderr is a terminal and this process is in its foreground.
 fn erase_line() {
-    if is_drawn(false) && !is_dumb() && !is_in_background(io::stderr()) {
-        let _ = io::stderr().write_all(b"\x1b[K");
+    if may_erase() {
+        let _ = io::stderr().write_all(ERASE_LINE.as_bytes());
     }
+}
+
+/// Whether stderr is a capable terminal, and this process is in its foreground.
+fn may_erase() -> bool {
+    is_drawn(false) && !is_dumb() && !is_in_background(io::stderr())
 }
 
 /// Whether a redraw is due. If so, sets `last_draw` to the current time.
