@@ -32,6 +32,16 @@ fn wait_until_stopped(pid: &str, is_stopped: bool) {
     });
 }
 
+/// Waits until the bar shows at least this many `seconds`. On a busy machine, the bar skips some.
+fn wait_until_bar_shows(terminal: &Terminal, seconds: u32) {
+    env::wait_for("the time in the bar", || {
+        let screen = terminal.screen();
+        let (before, _) = screen.rsplit_once("s so far")?;
+        let shown: u32 = before.rsplit(' ').next()?.parse().ok()?;
+        (shown >= seconds).then_some(())
+    });
+}
+
 #[test]
 fn the_bar_gives_way_to_output_in_a_pipe() {
     let user = User::new();
@@ -78,7 +88,7 @@ fn ctrl_z_does_nothing_where_nobody_could_continue_the_run() {
         let user = User::new();
         let (mut terminal, _) = typed(&user, line);
         terminal.press("\x1a");
-        terminal.shows("2s so far");
+        wait_until_bar_shows(&terminal, 2);
         user.write("go", "");
         terminal.shows("1 done, after");
     }
@@ -92,7 +102,7 @@ fn a_quick_fg_continues_a_script_with_hosts() {
     terminal.press("\x1a");
     terminal.shows("Stopped");
     terminal.press("fg\n");
-    terminal.shows("3s so far");
+    wait_until_bar_shows(&terminal, 3);
     user.write("go", "");
     terminal.shows("1 done, after");
 }
@@ -204,7 +214,7 @@ fn two_runs_in_a_pipeline_keep_their_summaries_whole() {
     let [one, two] = &names;
     let line = format!("worker run -q {one} ./task ::: a | worker run -q {two} echo >out");
     let (terminal, _) = typed(&user, &line);
-    terminal.shows("2s so far");
+    wait_until_bar_shows(&terminal, 2);
     user.write("go", "");
     let screen = terminal.shows(&format!("job {two}: 1 done"));
     for name in names {
