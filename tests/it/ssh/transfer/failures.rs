@@ -6,10 +6,11 @@ use rustix::process::Signal;
 use std::thread;
 use std::time::Duration;
 
-/// Makes an input of 2 MB. Its end cannot be in transit yet when the link stalls.
-const MAKE_INPUT: &str = "head -c 2000000 /dev/urandom > input; cp input ../original";
+/// Makes an input of 3 MB. Its end cannot be in transit yet when the link stalls.
+const MAKE_INPUT: &str = "head -c 3000000 /dev/urandom > input; cp input ../original";
 
-const BYTES_BEFORE_STALL: usize = 300_000;
+/// A file stays empty until its first block of 64 KiB is complete, which may take a further packet of 256 KiB.
+const BYTES_BEFORE_STALL: usize = 500_000;
 
 /// Starts the job, or continues it.
 const COPY: &str = "run --resume -S a --transfer --output out/copy-of-{} cp {} {out} ::: input";
