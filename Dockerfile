@@ -9,6 +9,8 @@
 # (--read-only) but what COMMAND does. As the first process the worker reaps processes that commands
 # leave behind. `docker stop --time 600` gives running tasks ten minutes to finish.
 ARG BASE=debian:13-slim
+# Its libc must not be newer than that of BASE.
+ARG BUILDER=rust:1.100-slim-trixie
 
 # The image without the binaries; scripts/lib/image adds those it finds built.
 FROM ${BASE} AS runtime
@@ -21,9 +23,7 @@ STOPSIGNAL SIGTERM
 # No ENTRYPOINT: the first word is the command, `worker` or `new_task`.
 CMD ["worker"]
 
-FROM ${BASE} AS build
-RUN apt-get update && \
-    apt-get install -y --no-install-recommends ca-certificates cargo gcc libc6-dev
+FROM ${BUILDER} AS build
 WORKDIR /src
 COPY . .
 RUN cargo build --profile dist --locked --bins

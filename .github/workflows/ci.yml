@@ -70,20 +70,6 @@ jobs:
           persist-credentials: false
       - uses: EmbarkStudios/cargo-deny-action@91bf2b620e09e18d6eb78b92e7861937469acedb # v2.0.17
 
-  debian:
-    name: build with Rust 1.85, which is Debian 13's cargo
-    runs-on: ubuntu-latest
-    container: debian:13
-    timeout-minutes: 40
-    steps:
-      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with:
-          persist-credentials: false
-      - run: scripts/setup build
-      - run: cargo --version | grep -F ' 1.85.'
-      - run: cargo build --locked --all-targets
-      - run: cargo test --locked --workspace --lib --bins
-
   # This job has never run. scripts/check/macos shows on Linux that the code compiles.
   macos:
     name: build and smoke test on macOS

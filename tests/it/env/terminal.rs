@@ -38,7 +38,8 @@ impl Terminal {
     /// Runs `command` in a terminal with this many `columns` and `rows`.
     pub fn run(command: &Command, columns: u16, rows: u16) -> Self {
         let (master, child) = in_terminal(command, columns, rows);
-        let parser = Arc::new(Mutex::new(Parser::new(rows, columns, 0)));
+        let parser = Parser::new(rows.try_into().unwrap(), columns.try_into().unwrap(), 0);
+        let parser = Arc::new(Mutex::new(parser));
         let mut output = master.try_clone_reader().unwrap();
         let shown = Arc::clone(&parser);
         let reader = thread::spawn(move || {
@@ -144,7 +145,7 @@ pub fn close_terminal(master: Box<dyn MasterPty + Send>, child: &dyn Child) {
 fn text(parser: &Mutex<Parser>) -> String {
     let parser = parser.lock().unwrap();
     let (_, columns) = parser.screen().size();
-    let rows = parser.screen().rows(0, columns);
+    let rows = parser.screen().rows(0, columns.get());
     let rows: Vec<_> = rows.map(|row| row.trim_end().to_owned()).collect();
     rows.join("\n").trim_end().to_owned()
 }
