@@ -21,16 +21,12 @@
 //!
 //! - [`new_task`]: the options for sending tasks.
 //! - [`cli`]: the options for the broker, the queue and the output, their help, and the process's entry point.
-//! - `released`: the other paths of release 1.0.0, which stay valid but are hidden from this documentation.
 
 pub mod cli;
 pub mod new_task;
-mod released;
 
 pub use wq_amqp::connector::{Connector, RetryFor};
 pub use wq_amqp::{Channel, Connection};
-pub use wq_base::{Fault, interrupt_handle};
+pub use wq_base::{Fault, Kind, interrupt_handle};
 pub use wq_queue::queues::WorkQueue;
-
-#[doc(hidden)]
-pub use released::{amqp, base, control, history, output, publisher, queues, task};
+pub use wq_queue::task::{TaskOptions, Template};

@@ -42,21 +42,6 @@ jobs:
           path: target/sbom/work-queue.cdx.json
           if-no-files-found: error
 
-  library:
-    name: the library's compatibility
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    permissions:
-      contents: read
-    steps:
-      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with:
-          persist-credentials: false
-          # The check reads the sources of the latest release.
-          fetch-depth: 0
-      - run: scripts/release/rustup
-      - run: scripts/check/library
-
   # Debian 12 has the oldest libc that the package is to run with.
   package:
     name: Debian package, ${{ matrix.architecture }}
@@ -139,7 +124,7 @@ jobs:
 
   release:
     name: checksums, provenance, release
-    needs: [supply-chain, library, package, package-check, archive]
+    needs: [supply-chain, package, package-check, archive]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
@@ -166,7 +151,7 @@ jobs:
 
   image:
     name: image, ${{ matrix.architecture }}
-    needs: [supply-chain, library]
+    needs: [supply-chain]
     strategy:
       matrix:
         include:

@@ -21,8 +21,6 @@ pub use reparse::parse_options;
 pub use wq_base::without_password;
 pub use wq_options::GivenOption;
 
-pub use crate::released::cli::*;
-
 use anyhow::Result;
 use arguments::secrets;
 use std::process::ExitCode as ProcessExitCode;

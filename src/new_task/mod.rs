@@ -5,8 +5,6 @@ mod args;
 
 pub use args::NewTaskArgs;
 
-pub use crate::released::new_task::*;
-
 use wq_base::ExitCode;
 use wq_base::output::Report;
 

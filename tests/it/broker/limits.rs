@@ -3,9 +3,9 @@
 use crate::env::{self, spawn};
 use clap::Parser;
 use std::time::Duration;
-use work_queue::amqp::connector::RetryFor;
-use work_queue::base::{Limit, interrupt_handle};
 use work_queue::cli::Common;
+use wq_amqp::connector::RetryFor;
+use wq_base::{Limit, interrupt_handle};
 
 #[derive(Parser)]
 struct Options {

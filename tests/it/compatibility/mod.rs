@@ -8,9 +8,6 @@
 /// Scripts that worked with release a530c8f, and need more than a transcript.
 mod scripts;
 
-/// The paths that the library exports.
-mod library_paths;
-
 use crate::env::{Shell, replay};
 
 /// `await COMMAND…` polls until COMMAND succeeds.

@@ -121,7 +121,7 @@ fn releases() -> Vec<String> {
         .lines()
         .filter_map(|line| line.strip_prefix("## "));
     headings
-        .filter(|heading| *heading != "Unreleased")
+        .filter(|heading| !heading.ends_with("(unreleased)"))
         .map(|heading| heading.split(' ').next().unwrap().to_owned())
         .collect()
 }
@@ -129,24 +129,6 @@ fn releases() -> Vec<String> {
 #[test]
 fn the_changelog_begins_with_this_version() {
     assert_eq!(releases()[0], env!("CARGO_PKG_VERSION"));
-}
-
-/// A release cannot name its own commit, so the check may name the release before, until the next changes begin.
-#[test]
-fn the_check_of_the_library_keeps_up_with_the_changelog() {
-    let script = fs::read_to_string(env::root().join("scripts/check/library")).unwrap();
-    let (before, _) = script.split_once(".\nRELEASE = ").unwrap();
-    let (_, checked) = before.rsplit_once(' ').unwrap();
-
-    let changelog = fs::read_to_string(env::root().join("CHANGELOG.md")).unwrap();
-    let has_later_changes = changelog.contains("\n## Unreleased\n");
-    let releases = releases();
-    let allowed = &releases[..if has_later_changes { 1 } else { 2 }];
-
-    assert!(
-        allowed.iter().any(|release| release == checked),
-        "RELEASE in scripts/check/library is {checked}, but must be one of {allowed:?}"
-    );
 }
 
 #[test]

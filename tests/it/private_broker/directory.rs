@@ -184,7 +184,7 @@ fn a_start_bounds_memory_and_log_and_keeps_the_users_own_file() {
     home.run(&[]).expect(69);
     let read = |name| fs::read_to_string(directory.join(name)).unwrap();
     assert_eq!(read("advanced.config"), "[].");
-    let memory = work_queue::base::system::memory("/".as_ref()).unwrap();
+    let memory = wq_base::system::memory("/".as_ref()).unwrap();
     for setting in [
         &format!("total_memory_available_override_value = {}\n", memory.total),
         "log.file.rotation.size = ",

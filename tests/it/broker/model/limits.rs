@@ -5,11 +5,11 @@ use super::{Comparison, series};
 use crate::env::{Broker, shared, unique};
 use std::rc::Rc;
 use std::time::Duration;
-use work_queue::amqp::Properties;
-use work_queue::task::Task;
+use wq_amqp::Properties;
 use wq_broker_model::declaration::Arguments;
 use wq_broker_model::method::{Publish, Request, Settle};
 use wq_broker_model::{FRAME_MAX, Permissions, Series};
+use wq_queue::task::Task;
 
 #[test]
 fn an_oversized_header_frame_closes_the_connection() {

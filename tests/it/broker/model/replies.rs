@@ -4,10 +4,10 @@ use super::claims::{confirms, consume, delete, durable, publish, settle};
 use super::{Comparison, Step};
 use crate::env::{shared, unique};
 use std::rc::Rc;
-use work_queue::amqp::Properties;
-use work_queue::task::Task;
+use wq_amqp::Properties;
 use wq_broker_model::method::{AckMode, Publish, Request, Settle};
 use wq_broker_model::{DIRECT_REPLY_PREFIX, DIRECT_REPLY_TO};
+use wq_queue::task::Task;
 
 /// A task that requests a direct reply.
 fn rpc_request(to: &str) -> Request {

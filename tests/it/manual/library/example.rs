@@ -1,9 +1,7 @@
 use clap::Parser;
 use std::time::Duration;
-use work_queue::base::Kind;
 use work_queue::cli::Common;
-use work_queue::task::{TaskOptions, Template};
-use work_queue::{Fault, RetryFor, interrupt_handle};
+use work_queue::{Fault, Kind, RetryFor, TaskOptions, Template, interrupt_handle};
 
 /// `Options::parse()` reads `--url`, `--queue` and the other shared options.
 #[derive(Parser)]
