@@ -12,7 +12,7 @@ use wq_broker_model::random::Random;
 use wq_consumer::core::{BreakerMode, OnFailure};
 
 /// Longer than any run.
-const FOR_GOOD: Duration = Duration::from_secs(24 * 3600);
+const FOR_GOOD: Duration = Duration::from_hours(24);
 
 const LONGEST_TASK: Duration = Duration::from_secs(8);
 
@@ -23,7 +23,7 @@ pub fn replace(scenario: &mut Scenario, audit: &mut Audit, seed: u64) {
     }
     let random = &mut Random::new(seed.rotate_left(24));
     scenario.schedule_kind = ScheduleKind::BadInputs;
-    scenario.consumer_timeout = Duration::from_secs(1800);
+    scenario.consumer_timeout = Duration::from_mins(30);
     scenario.lost_reply_percent = None;
     scenario.retries = *random.pick(&[1, 3]);
     *audit = Audit::new(scenario.retries);

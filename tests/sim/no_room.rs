@@ -18,7 +18,7 @@ pub fn replace(scenario: &mut Scenario, audit: &mut Audit, seed: u64) {
 
     scenario.schedule_kind = ScheduleKind::BadInputs;
     scenario.faults.clear();
-    scenario.consumer_timeout = Duration::from_secs(1800);
+    scenario.consumer_timeout = Duration::from_mins(30);
     scenario.lost_reply_percent = None;
     scenario.retries = *random.pick(&[1, 3]);
     *audit = Audit::new(scenario.retries);

@@ -19,7 +19,7 @@ pub fn replace(scenario: &mut Scenario, audit: &mut Audit, seed: u64) {
     let random = &mut Random::new(seed.rotate_left(8));
     scenario.schedule_kind = ScheduleKind::Ordinary;
     scenario.faults.clear();
-    scenario.consumer_timeout = Duration::from_secs(1800);
+    scenario.consumer_timeout = Duration::from_mins(30);
     scenario.lost_reply_percent = Some(0);
     scenario.retries = 3;
     *audit = Audit::new(scenario.retries);

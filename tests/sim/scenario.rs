@@ -125,16 +125,15 @@ impl Scenario {
             existing: existing.filter(|_| queue_type.is_none()),
             consumer_timeout: match all.max_redeliveries {
                 // Without a redelivery limit, a task that exceeds the timeout would repeat forever.
-                0 => Duration::from_secs(1800),
+                0 => Duration::from_mins(30),
                 // Slow tasks without IDs would repeat forever, as their redeliveries are not
                 // recognised.
-                _ if audit.has_slow_tasks_without_id() => Duration::from_secs(1800),
+                _ if audit.has_slow_tasks_without_id() => Duration::from_mins(30),
                 _ => {
-                    let picked =
-                        *random.pick(&[Duration::from_secs(30), Duration::from_secs(1800)]);
+                    let picked = *random.pick(&[Duration::from_secs(30), Duration::from_mins(30)]);
                     // On a slow link, publishing a copy and a result can take over 30 s. The task
                     // would be redelivered every time, and its copies would multiply without limit.
-                    all.rate.map_or(picked, |_| Duration::from_secs(1800))
+                    all.rate.map_or(picked, |_| Duration::from_mins(30))
                 }
             },
             senders,

@@ -273,7 +273,7 @@ impl Burst<'_> {
             ..Publish::with_properties(body, routing_key, properties.into_inner())
         };
 
-        if self.published % MESSAGES_PER_WRITE == 0 {
+        if self.published.is_multiple_of(MESSAGES_PER_WRITE) {
             self.start_next_write();
         }
 

@@ -74,7 +74,7 @@ pub enum Connecting {
 /// How long to retry a refused login if an earlier login succeeded. The period outlasts the usual temporary causes:
 /// Kubernetes takes up to two minutes to update a rotated password file, and a directory service (such as LDAP)
 /// restarts in less time.
-const LOGIN_RETRY_PERIOD: Duration = Duration::from_secs(5 * 60);
+const LOGIN_RETRY_PERIOD: Duration = Duration::from_mins(5);
 
 /// The shortest wait before a refused login is retried. More frequent attempts could lock the account.
 const MIN_LOGIN_BACKOFF: Duration = Duration::from_secs(1);

@@ -70,7 +70,7 @@ const RPC_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The request timeout of channels that do background work. It is long because a cluster with a frozen node may not
 /// reply until it has declared that node down.
-const BACKGROUND_RPC_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+const BACKGROUND_RPC_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The timeout for closing a channel or a connection. It can be short because no task depends on a clean close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);

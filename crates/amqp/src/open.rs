@@ -148,10 +148,9 @@ impl Attempt<'_> {
         if matches!(
             self.endpoint.host.as_str(),
             "localhost" | "127.0.0.1" | "::1"
-        ) {
-            if let Ok(socket) = dial(self.endpoint, LOOPBACK_TIMEOUT) {
-                return Ok(socket);
-            }
+        ) && let Ok(socket) = dial(self.endpoint, LOOPBACK_TIMEOUT)
+        {
+            return Ok(socket);
         }
 
         // Each of the host's addresses gets twice the overall timeout, so that the overall deadline always expires

@@ -213,12 +213,6 @@ impl Channel {
         self.request(|channel| channel.exchange_declare_passive(name).map(drop))
     }
 
-    /// Deletes the exchange `name`, if it exists.
-    pub fn delete_exchange(&self, name: &str) -> Result<(), Fault> {
-        check_name(name)?;
-        self.request(|channel| channel.exchange_delete(name, false))
-    }
-
     /// Deletes the exchange `name`, unless something is bound to it. Returns whether the exchange is gone. If it is
     /// not, the broker closes the channel.
     pub fn delete_unbound_exchange(&self, name: &str) -> Result<bool, Fault> {

@@ -69,10 +69,11 @@ fn handle_suspend(latest_signal: &AtomicUsize, bar: &JobBar) {
         });
     };
 
-    if let Some(handler) = lock(&HANDLER).as_ref() {
-        if is_stop_pending() && may_stop() {
-            handler(&stop_this_process);
-        }
+    if let Some(handler) = lock(&HANDLER).as_ref()
+        && is_stop_pending()
+        && may_stop()
+    {
+        handler(&stop_this_process);
     }
 }
 

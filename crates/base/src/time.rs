@@ -11,7 +11,7 @@ const SYNTAX_HINT: &str = "write it as `90` (seconds), `1.5s`, `10m`, `1h 30m` o
 /// Parses a duration of at most a year. That limit is longer than any real wait, and small enough that adding it to the
 /// current time cannot overflow.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    const MAX: Duration = Duration::from_secs(366 * 24 * 60 * 60);
+    const MAX: Duration = Duration::from_hours(366 * 24);
     duration_in(text, Duration::ZERO..=MAX, "it must be at most a year")
 }
 

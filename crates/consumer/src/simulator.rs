@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-const MAX_DURATION: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+const MAX_DURATION: Duration = Duration::from_hours(365 * 24);
 
 /// Returns how long the simulated work for `body` takes: the time `dot` for each `.` in it.
 pub(crate) fn simulated_duration(dot: Duration, body: &[u8]) -> Duration {

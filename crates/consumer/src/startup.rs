@@ -51,10 +51,10 @@ impl Consumer {
         let Self { outbox, inbox } = self;
 
         let log_path = config.log_dir.as_deref();
-        if let (Some(path), Some(command)) = (log_path, &command) {
-            if let Some(hint) = command.log_dir_hint(path) {
-                report.warn_always(hint);
-            }
+        if let (Some(path), Some(command)) = (log_path, &command)
+            && let Some(hint) = command.log_dir_hint(path)
+        {
+            report.warn_always(hint);
         }
         // Opening the directory may block on an unresponsive disk, so a signal must be able to interrupt it.
         let open_log_dir = |path: &Path| {

@@ -210,7 +210,7 @@ fn the_file_keeps_little_more_than_what_is_held() {
         job.succeed(position, "");
         assert!(fs::metadata(job.path()).unwrap().len() < 2_000_000);
     }
-    assert!(job.printed == output.repeat(100));
+    assert_eq!(job.printed, output.repeat(100));
     let mut job = job.resume();
     assert_eq!(job.ledger.finished(), [1..201, 1000..1001]);
     job.ledger.on_job_finished();

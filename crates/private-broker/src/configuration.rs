@@ -15,7 +15,7 @@ use wq_base::Fault;
 
 /// The broker's `consumer_timeout`, which is so long that it is in effect no limit. Before RabbitMQ 4.3, a worker
 /// cannot raise the default of 30 minutes itself.
-const CONSUMER_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+const CONSUMER_TIMEOUT: Duration = Duration::from_hours(365 * 24);
 
 /// The size at which RabbitMQ rotates its log. It keeps the current file and one older file.
 const LOG_BYTES: u64 = 10_000_000;

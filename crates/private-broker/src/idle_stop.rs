@@ -12,7 +12,7 @@ use wq_base::{Fault, duration};
 /// because it may be set before the broker's first start.
 const FILE: &str = "idle-stop";
 
-pub(super) const DEFAULT: Duration = Duration::from_secs(60 * 60);
+pub(super) const DEFAULT: Duration = Duration::from_hours(1);
 
 /// The value of `--idle-stop`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

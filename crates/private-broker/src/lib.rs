@@ -222,14 +222,14 @@ fn check_running_broker(
     listen: Option<&Listen>,
     report: &Report,
 ) -> Result<(), Fault> {
-    if let Some(listen) = listen {
-        if listen.resolve(Some(&state.address), report.host())? != state.address {
-            let text = format!(
-                "the broker is running on {}; to change that, run `worker broker stop` first",
-                state.address.socket
-            );
-            return Err(Fault::new(Kind::Config, text));
-        }
+    if let Some(listen) = listen
+        && listen.resolve(Some(&state.address), report.host())? != state.address
+    {
+        let text = format!(
+            "the broker is running on {}; to change that, run `worker broker stop` first",
+            state.address.socket
+        );
+        return Err(Fault::new(Kind::Config, text));
     }
 
     if !state.installation.is_intact() {
@@ -393,7 +393,7 @@ fn version_fault(
     new_version: &Version,
     cause: Option<&str>,
 ) -> Fault {
-    let remark = cause.map(|cause| format!(" ({cause})")).unwrap_or_default();
+    let remark = cause.map_or_default(|cause| format!(" ({cause})"));
     let text = format!(
         "RabbitMQ {new_version} cannot open the data of {old_version}{remark}; to finish the tasks, run `{}` and \
          repeat this command. To start without the tasks",

@@ -223,10 +223,10 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
         if let Err(fault) = restarts.attempt(path, report) {
             return Some(Loss::Failed(fault));
         }
-        if let Some(retry_at) = restarts.retry_at() {
-            if is_interrupted_before(retry_at, interrupt) {
-                return None;
-            }
+        if let Some(retry_at) = restarts.retry_at()
+            && is_interrupted_before(retry_at, interrupt)
+        {
+            return None;
         }
     }
 }

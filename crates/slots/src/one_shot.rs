@@ -122,11 +122,11 @@ fn warn_about_input(slot: &Slot, job: &DeliveredTask) {
     }
 
     // A command without its task in the arguments is judged later, by whether it has read stdin.
-    if let Some(Unfilled { placeholder, .. }) = command.unfilled_beside_input(job.task.item()) {
-        if slot.is_new_warning(NEEDS_FIELDS) {
-            slot.outbox()
-                .warn(format!("`{placeholder}` {NEEDS_FIELDS}"));
-        }
+    if let Some(Unfilled { placeholder, .. }) = command.unfilled_beside_input(job.task.item())
+        && slot.is_new_warning(NEEDS_FIELDS)
+    {
+        slot.outbox()
+            .warn(format!("`{placeholder}` {NEEDS_FIELDS}"));
     }
 }
 

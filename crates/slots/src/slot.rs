@@ -260,10 +260,10 @@ impl Slot {
         &self,
         mut run: Result<RunOutput, CannotRun>,
     ) -> Option<DeliveredTask> {
-        if let Ok(run) = &mut run {
-            if self.was_signalled_with_worker() {
-                run.outcome.status = ExitStatus::Signal(Signal::TERM.as_raw());
-            }
+        if let Ok(run) = &mut run
+            && self.was_signalled_with_worker()
+        {
+            run.outcome.status = ExitStatus::Signal(Signal::TERM.as_raw());
         }
 
         let was_stopped = run.as_ref().is_ok_and(|run| run.outcome.status.is_stop());

@@ -22,7 +22,7 @@ impl SshConfig {
         let mut command = Command::new("ssh");
         command.args(["-G", "-T", "--", host]).process_group(0);
         let output = command.stdin(Stdio::null()).output();
-        let text = output.map(|output| output.stdout).unwrap_or_default();
+        let text = output.map_or_default(|output| output.stdout);
 
         let mut config = Self::default();
         for line in String::from_utf8_lossy(&text).lines() {

@@ -58,11 +58,12 @@ impl<'a> Outcomes<'a> {
         };
 
         let receipt = self.sink.record(outcome, output);
-        if receipt == Receipt::Recorded && outcome.ending.is_final() {
-            if let Some(position) = outcome.position {
-                self.unannounced
-                    .insert(position..position.saturating_add(1));
-            }
+        if receipt == Receipt::Recorded
+            && outcome.ending.is_final()
+            && let Some(position) = outcome.position
+        {
+            self.unannounced
+                .insert(position..position.saturating_add(1));
         }
         Some(receipt)
     }

@@ -21,7 +21,7 @@ pub(super) const READY: &str = "work-queue: ready";
 pub(super) const PING_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The maximum time for which a host may be silent, or its commands suspended, before its tasks are taken from it.
-pub(super) const MAX_SUSPENSION: Duration = Duration::from_secs(60 * 60);
+pub(super) const MAX_SUSPENSION: Duration = Duration::from_hours(1);
 
 /// The maximum number of bytes of output or of tunnelled data in one message. This is the capacity of a pipe on Linux.
 pub(super) const MAX_CHUNK: usize = 64 * 1024;

@@ -245,10 +245,10 @@ impl Link {
         let stderr_lines: Vec<_> = self.stderr_lines.try_iter().collect();
         // If the host key has changed, ssh may still log in, but it disables port forwarding for safety. This program's
         // tunnel to the broker is a kind of port forwarding, so refuse it too.
-        if let Some(failure) = client::changed_key(&stderr_lines) {
-            if self.job.has_tunnel() {
-                return Err(failure.into());
-            }
+        if let Some(failure) = client::changed_key(&stderr_lines)
+            && self.job.has_tunnel()
+        {
+            return Err(failure.into());
         }
 
         // Tell the host which worker to start, in one line of JSON.

@@ -38,13 +38,13 @@ pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec
 
     // `{1}` in a command that has neither columns nor lists.
     let is_position = |text: &str| column_number(split_modifier(text).0).is_some();
-    if *syntax == Syntax::Standard {
-        if let Some(column) = candidates().find(|text| is_position(text)) {
-            hints.push(format!(
+    if *syntax == Syntax::Standard
+        && let Some(column) = candidates().find(|text| is_position(text))
+    {
+        hints.push(format!(
                 "`{{{column}}}` is passed as it is; add --colsep STR to split the body into columns, or write \
                  `{{}}` for the whole body"
             ));
-        }
     }
 
     // `{3}` in a command that has only two lists.

@@ -7,7 +7,7 @@ use wq_sender::{CombinedList, ValueSource};
 
 /// The `--confirm-timeout` for sending a job's inputs. It is a year, because a broker that blocks publishing, as during
 /// a memory alarm, must not cut the input list short.
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(31_557_600);
+const CONFIRM_TIMEOUT: Duration = Duration::from_hours(365 * 24 + 6);
 
 impl NewTaskArgs {
     /// Prepares these options for sending the inputs of a job. `lists` are those of `-a`, `:::` and `::::`. Without

@@ -87,7 +87,11 @@ fn on_a_full_disk_whole_records_are_kept_and_counted() {
     command.args(["--unsent", unsent.as_str(), "--confirm-timeout", "200ms"]);
     let ended = env::spawn(command).ended().expect(75);
     let kept = unsent.read();
-    assert!(kept.len() >= 500 && kept.len() % 100 == 0, "{}", kept.len());
+    assert!(
+        kept.len() >= 500 && kept.len().is_multiple_of(100),
+        "{}",
+        kept.len()
+    );
     let kept = kept.len() / 100;
     ended
         .says(&format!("; {kept} of the 100 unconfirmed are in "))

@@ -212,7 +212,7 @@ fn many_leftover_jobs_are_mentioned_on_a_terminal_once_a_day() {
     assert!(!piped.stderr.contains("failed jobs"), "{piped}");
     assert!(is_mentioned());
     assert!(!is_mentioned());
-    let yesterday = SystemTime::now() - Duration::from_secs(25 * 60 * 60);
+    let yesterday = SystemTime::now() - Duration::from_hours(25);
     let reminder = fs::File::open(store.join("reminded")).unwrap();
     reminder.set_modified(yesterday).unwrap();
     assert!(is_mentioned());

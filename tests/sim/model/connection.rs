@@ -98,12 +98,12 @@ impl Broker {
     pub(super) fn unblock_all(&mut self) {
         let ids: Vec<ConnectionId> = self.connections.keys().copied().collect();
         for id in ids {
-            if let Some(connection) = self.connections.get_mut(&id) {
-                if connection.flow == Flow::Blocked {
-                    connection.flow = Flow::Running;
-                    self.send(id, 0, Reply::Unblocked);
-                    self.read(id);
-                }
+            if let Some(connection) = self.connections.get_mut(&id)
+                && connection.flow == Flow::Blocked
+            {
+                connection.flow = Flow::Running;
+                self.send(id, 0, Reply::Unblocked);
+                self.read(id);
             }
         }
     }

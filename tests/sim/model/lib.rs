@@ -89,7 +89,7 @@ impl Settings {
                 Series::V4_0 | Series::V4_3 => 16 << 20,
             },
             fatal_body: None,
-            consumer_timeout: Duration::from_secs(30 * 60),
+            consumer_timeout: Duration::from_mins(30),
             permissions: Permissions::All,
             user: "guest".to_owned(),
             dead_letter_retry: Duration::from_secs(180),

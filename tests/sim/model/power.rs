@@ -114,22 +114,23 @@ impl Broker {
     /// Temporarily removes a quorum queue's leader.
     pub fn lose_leader(&mut self, name: &str, duration: Duration) {
         let until = self.now + duration;
-        if let Some(queue) = self.queues.get_mut(name) {
-            if queue.kind == Kind::Quorum && queue.state == State::Running {
-                queue.state = State::Electing;
-                queue.elected = Some(until);
-                self.timers.schedule(until, Due::Elected(name.to_owned()));
-            }
+        if let Some(queue) = self.queues.get_mut(name)
+            && queue.kind == Kind::Quorum
+            && queue.state == State::Running
+        {
+            queue.state = State::Electing;
+            queue.elected = Some(until);
+            self.timers.schedule(until, Due::Elected(name.to_owned()));
         }
     }
 
     pub(super) fn elected(&mut self, name: &str) {
-        if let Some(queue) = self.queues.get_mut(name) {
-            if queue.state == State::Electing {
-                queue.state = State::Running;
-                queue.elected = None;
-                self.dispatch(name);
-            }
+        if let Some(queue) = self.queues.get_mut(name)
+            && queue.state == State::Electing
+        {
+            queue.state = State::Running;
+            queue.elected = None;
+            self.dispatch(name);
         }
     }
 
@@ -159,11 +160,11 @@ impl Broker {
 
     /// Restarts a classic queue's node.
     pub fn bring_node_up(&mut self, name: &str) {
-        if let Some(queue) = self.queues.get_mut(name) {
-            if queue.state == State::NodeDown {
-                queue.state = State::Running;
-                self.dispatch(name);
-            }
+        if let Some(queue) = self.queues.get_mut(name)
+            && queue.state == State::NodeDown
+        {
+            queue.state = State::Running;
+            self.dispatch(name);
         }
     }
 }

@@ -271,7 +271,7 @@ impl Broker {
         for (id, channel) in std::mem::take(&mut self.to_confirm) {
             let confirms = self.channel(id, channel);
             let confirms = confirms.and_then(|channel| channel.confirms.as_mut());
-            for reply in confirms.map(Confirms::take_replies).unwrap_or_default() {
+            for reply in confirms.map_or_default(Confirms::take_replies) {
                 self.send(id, channel, reply);
             }
         }

@@ -31,7 +31,7 @@ const PROGRESS_DEADLINE: Duration = Duration::from_secs(150);
 /// When all tasks must be finished. A leaderless queue takes 65 s to nack, and refused
 /// dead-lettering is retried after 180 s. Lost confirms can also leave a single worker with many
 /// duplicates of tasks that take minutes.
-const RUN_DEADLINE: Duration = Duration::from_secs(6 * 3600);
+const RUN_DEADLINE: Duration = Duration::from_hours(6);
 
 /// The number of actor events that indicates a livelock.
 const MAX_EVENTS: u64 = 400_000;

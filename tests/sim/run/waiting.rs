@@ -64,10 +64,10 @@ impl Run {
             .get_or_insert_with(|| Waiter::start(port, role, world));
         for (index, worker) in self.workers.iter().enumerate() {
             let running = waiting.watchers.get(&index).and_then(|it| it.watcher);
-            if running != worker.watching().map(|(id, _)| id) {
-                if let Some(mut stopped) = waiting.watchers.remove(&index) {
-                    stopped.disconnect(world);
-                }
+            if running != worker.watching().map(|(id, _)| id)
+                && let Some(mut stopped) = waiting.watchers.remove(&index)
+            {
+                stopped.disconnect(world);
             }
             let Some((id, occupation)) = worker.watching() else {
                 continue;

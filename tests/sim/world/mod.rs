@@ -133,11 +133,11 @@ impl World {
             let at = wire.next_down(self.now, &mut self.random);
             self.schedule(at, Event::Reply(sent.connection, sent.channel, sent.reply));
         }
-        if let Some(due) = self.broker.next_due() {
-            if self.broker_wakes.is_none_or(|at| due < at) {
-                self.broker_wakes = Some(due);
-                self.schedule(due, Event::Broker);
-            }
+        if let Some(due) = self.broker.next_due()
+            && self.broker_wakes.is_none_or(|at| due < at)
+        {
+            self.broker_wakes = Some(due);
+            self.schedule(due, Event::Broker);
         }
     }
 

@@ -24,10 +24,10 @@ impl Letter {
         let token = delivery.token;
         let mut task = Task::from(delivery);
 
-        if task.origin().is_none() {
-            if let Some(origin) = origin_before_death(&task, work) {
-                task.properties = origin.record_in(task.properties);
-            }
+        if task.origin().is_none()
+            && let Some(origin) = origin_before_death(&task, work)
+        {
+            task.properties = origin.record_in(task.properties);
         }
         Self { task, token }
     }

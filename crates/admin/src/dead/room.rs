@@ -16,7 +16,7 @@ const CONSUMER_GRACE: Duration = Duration::from_secs(1);
 
 /// How long a replay may go on waiting for room. The replay holds its letters unacknowledged, which the broker allows
 /// for 30 minutes by default.
-const MAX_WAIT: Duration = Duration::from_secs(25 * 60);
+const MAX_WAIT: Duration = Duration::from_mins(25);
 
 /// The first RabbitMQ version whose quorum queues count a message's properties towards its size.
 const FIRST_COUNTING_PROPERTIES: BrokerVersion = (4, 3);

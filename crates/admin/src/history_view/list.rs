@@ -104,7 +104,7 @@ pub(crate) fn list(config: &Config, filter: &Filter, report: &mut Report) -> Res
 
         let text = || Some(fit(text(header, attempt, filter.names_one_task()), width));
         report.event("attempt", text, || fields(header, attempt));
-        if selector.selected % LINES_PER_WRITE == 0 {
+        if selector.selected.is_multiple_of(LINES_PER_WRITE) {
             report.flush();
         }
     })?;

@@ -118,7 +118,7 @@ fn write(rows: &[Row], last_attempts: &LastAttempts) -> io::Result<()> {
 /// Returns the cells of the row for `attempt`, in the order of [`COLUMNS`] but without the column `last`.
 fn cells(header: &Header, attempt: &Attempt<'_>) -> StringRecord {
     let optional = |value: Option<&str>| text(value.unwrap_or_default().as_bytes());
-    let number = |value: Option<i32>| value.map(|value| value.to_string()).unwrap_or_default();
+    let number = |value: Option<i32>| value.map_or_default(|value| value.to_string());
 
     let is_body_cut = attempt.size.is_some();
     let ellipsis = if is_body_cut { "…" } else { "" };

@@ -90,7 +90,7 @@ impl EarlyReplies {
     /// Prepares the first `channel.open`, followed by a passive declare of `queue` if a queue is given.
     pub(super) fn new(queue: Option<&str>) -> Self {
         let mut request = frame(METHOD, CHANNEL, &OPEN);
-        request.extend(queue.map(passive_declare).unwrap_or_default());
+        request.extend(queue.map_or_default(passive_declare));
         Self {
             request,
             ..Self::default()

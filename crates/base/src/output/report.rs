@@ -138,11 +138,11 @@ impl Report {
             }
             let line = to_line(&event);
             self.pending.extend_from_slice(line.as_bytes());
-        } else if !self.is_quiet() {
-            if let Some(line) = line() {
-                self.pending.extend_from_slice(line.as_bytes());
-                self.pending.push(b'\n');
-            }
+        } else if !self.is_quiet()
+            && let Some(line) = line()
+        {
+            self.pending.extend_from_slice(line.as_bytes());
+            self.pending.push(b'\n');
         }
     }
 

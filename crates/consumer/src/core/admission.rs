@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 /// How long a delivered task may wait to start under `--rate` before the worker returns it to the queue.
 /// By default the broker revokes a delivery after 30 minutes, and the task must also run in that time.
-const MAX_WAIT: Duration = Duration::from_secs(10 * 60);
+const MAX_WAIT: Duration = Duration::from_mins(10);
 
 /// How long a task that may be killing its workers waits to start, after the worker has returned its other tasks to the
 /// queue as copies. The wait lets the acknowledgements of the originals reach the broker. If the worker died before

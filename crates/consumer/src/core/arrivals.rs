@@ -18,7 +18,7 @@ const MAX_DELIVERY_COUNT: u64 = 15;
 
 /// How long the worker keeps a failed task that the broker refuses to accept as a dead letter, before it requeues the
 /// task. This is less than the 30 minutes after which the broker revokes a delivery by default.
-const MAX_STUCK_AGE: Duration = Duration::from_secs(20 * 60);
+const MAX_STUCK_AGE: Duration = Duration::from_mins(20);
 
 impl Worker {
     pub(super) fn on_delivery(&mut self, job: DeliveredTask, token: AckToken) {

@@ -235,10 +235,7 @@ impl EventLoop<'_> {
             running: snapshot.running,
             prefetched: snapshot.prefetched,
             queue_length: self.statistics.queue_length.and_then(|length| length.tasks),
-            disconnected_for: self
-                .disconnected_since()
-                .map(|at| at.elapsed())
-                .unwrap_or_default(),
+            disconnected_for: self.disconnected_since().map_or_default(|at| at.elapsed()),
         });
 
         if let Err(error) = self.monitoring.update(snapshot) {
@@ -345,8 +342,7 @@ impl EventLoop<'_> {
                 .rate_limiter
                 .as_ref()
                 .and_then(|limiter| limiter.outage.as_ref())
-                .map(Fault::to_string)
-                .unwrap_or_default(),
+                .map_or_default(Fault::to_string),
             ..status
         }
     }

@@ -104,10 +104,10 @@ impl EventLoop<'_> {
             });
         }
 
-        if self.config.core.exit.until_done.is_some() {
-            if let Some(fault) = self.until_done_fault(reason) {
-                return Err(fault);
-            }
+        if self.config.core.exit.until_done.is_some()
+            && let Some(fault) = self.until_done_fault(reason)
+        {
+            return Err(fault);
         }
         if reason == StopReason::Interrupted {
             return Ok(ExitCode::INTERRUPTED);

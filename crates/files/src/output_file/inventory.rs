@@ -59,7 +59,9 @@ impl Inventory {
         let word =
             |bytes: &[u8]| u64::from_le_bytes(bytes.first_chunk().copied().unwrap_or_default());
         let mut pairs = bytes
-            .chunks_exact(16)
+            .as_chunks::<16>()
+            .0
+            .iter()
             .map(|pair| [word(pair), word(&pair[8..])]);
 
         let [kind, count] = pairs.next()?;

@@ -14,7 +14,7 @@ use wq_private_broker as private;
 /// The number of unfinished or failed jobs at which the user gets a reminder.
 const MANY_JOBS: usize = 50;
 
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+const DAY: Duration = Duration::from_hours(24);
 
 /// The name of the file whose modification time records when the user was last reminded to delete old jobs.
 const REMINDER_FILE: &str = "reminded";
@@ -24,7 +24,7 @@ const AGES: [(&str, Duration); 4] = [
     ("30d", DAY.saturating_mul(30)),
     ("7d", DAY.saturating_mul(7)),
     ("1d", DAY),
-    ("1h", Duration::from_secs(60 * 60)),
+    ("1h", Duration::from_hours(1)),
 ];
 
 /// Fails if the user's private local broker is too close to its limit on open files to take a new job. The broker's

@@ -208,14 +208,14 @@ fn wait_and_count_leftovers(
     report: &Report,
 ) -> Result<Option<Leftovers>, Fault> {
     let uptime = private::uptime(report).filter(|_| broker.is_private && job.record.end.is_none());
-    if let Some(rest) = uptime.and_then(|uptime| hold_time(connection).checked_sub(uptime)) {
-        if inspect_briefly(connection, &Auxiliary::DelayIndex.name(&job.name))?.is_some() {
-            report.note(&format!(
-                "waiting {}s, because a broker that has just started may hold back retries",
-                rest.as_secs() + 1
-            ));
-            thread::sleep(rest);
-        }
+    if let Some(rest) = uptime.and_then(|uptime| hold_time(connection).checked_sub(uptime))
+        && inspect_briefly(connection, &Auxiliary::DelayIndex.name(&job.name))?.is_some()
+    {
+        report.note(&format!(
+            "waiting {}s, because a broker that has just started may hold back retries",
+            rest.as_secs() + 1
+        ));
+        thread::sleep(rest);
     }
 
     Leftovers::count(connection, &job.name)

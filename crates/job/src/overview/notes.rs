@@ -16,7 +16,7 @@ use wq_options::GivenOption;
 const NO_JOBS: &str = "there are no jobs; `worker run` starts one";
 
 /// The age from which `worker jobs` suggests deleting a job.
-const OLD: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const OLD: Duration = Duration::from_hours(30 * 24);
 
 /// The maximum number of stopped jobs for which `worker jobs` prints how to continue them. The latest jobs are chosen.
 const MAX_EXPLAINED: usize = 3;

@@ -51,8 +51,9 @@ impl Restarts {
         };
 
         let cells = fs::read(file("running")).ok()?;
-        for (offset, cell) in (0..).step_by(CELL).zip(cells.chunks_exact(CELL)) {
-            match u64::from_le_bytes(cell.try_into().ok()?) {
+        let (cells, _) = cells.as_chunks::<CELL>();
+        for (offset, cell) in (0..).step_by(CELL).zip(cells) {
+            match u64::from_le_bytes(*cell) {
                 0 => restarts.free.push(offset),
                 position => {
                     let duplicate = restarts.running.insert(position, offset);

@@ -16,7 +16,7 @@ pub(crate) fn serialize<S: Serializer>(options: &[Word], serializer: S) -> Resul
     let has_newer = options
         .iter()
         .any(|word| is_one_of(&word.to_option(), &NEWER));
-    let barrier = Some(Word::Text(BARRIER.to_owned())).filter(|_| has_newer);
+    let barrier = has_newer.then(|| Word::Text(BARRIER.to_owned()));
 
     serializer.collect_seq(barrier.iter().chain(options))
 }

@@ -89,7 +89,7 @@ impl DelayIndex {
         }
 
         let entries = Index::Delays.read_existing(connection, &self.work)?;
-        self.content = entries.as_ref().map(parse_entries).unwrap_or_default();
+        self.content = entries.as_ref().map_or_default(parse_entries);
 
         // Remember the message count for the next read, but only if it is reliable. A hold notice expires, which could
         // cancel out an added entry in the count.

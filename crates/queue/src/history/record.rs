@@ -328,7 +328,7 @@ impl<'a> RecordedBody<'a> {
     /// NUL. The latter forms occur because `new_task -n`, which packs several items into one body, terminates even a
     /// single item.
     pub fn named_by(text: &[u8]) -> Vec<Self> {
-        let terminators = [b'\n', b'\0'].into_iter().filter(|end| !text.contains(end));
+        let terminators = b"\n\0".iter().copied().filter(|end| !text.contains(end));
         let groups = terminators.map(|end| [text, &[end]].concat());
         let recorded = |body: Vec<u8>| {
             let RecordedBody {

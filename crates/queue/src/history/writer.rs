@@ -276,10 +276,10 @@ impl Sink {
             let slows_down = !request.keeps_connection || refusal.is_some();
             interval = if slows_down { SLOW_INTERVAL } else { INTERVAL };
 
-            if let Some(fault) = refusal {
-                if let Some(on_refusal) = on_refusal.take() {
-                    on_refusal(&fault);
-                }
+            if let Some(fault) = refusal
+                && let Some(on_refusal) = on_refusal.take()
+            {
+                on_refusal(&fault);
             }
         }
     }

@@ -81,10 +81,10 @@ impl Search<'_> {
         let implied_type = self.work.max_priority.map(|_| QueueType::Classic);
         let own_type = self.work.queue_type.or(implied_type);
 
-        if let Some(actual) = known.queue_type {
-            if own_type != Some(actual) {
-                known.found_arguments = known.found_arguments.with_text(TYPE, actual.name());
-            }
+        if let Some(actual) = known.queue_type
+            && own_type != Some(actual)
+        {
+            known.found_arguments = known.found_arguments.with_text(TYPE, actual.name());
         }
         known
     }

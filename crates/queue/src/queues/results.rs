@@ -95,7 +95,7 @@ impl ResultsQueue {
 /// Returns an `x-consumer-timeout` of one year, which in effect disables the acknowledgement timeout. Returns `None`
 /// unless the queue is a quorum queue of RabbitMQ 4.3 or later, because no other queue accepts the argument.
 pub fn consumer_timeout(queue_type: QueueType, version: BrokerVersion) -> Option<Duration> {
-    const LONGEST: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+    const LONGEST: Duration = Duration::from_hours(365 * 24);
     if queue_type == QueueType::Quorum && version >= (4, 3) {
         Some(LONGEST)
     } else {

@@ -53,7 +53,7 @@ pub(super) fn format_line(result: &TaskResult) -> String {
         sent: body.map_or(0, |body| body.size),
         received: result.stdout.len() as u64,
         exit_status: exit_status(result),
-        command: &body.map(command).unwrap_or_default(),
+        command: &body.map_or_default(command),
     })
 }
 

@@ -234,10 +234,10 @@ pub(crate) fn record(
 
     let found = connector.connect_with(None, record, retrying)?;
 
-    if found != Found::Results {
-        if let Some(index) = index {
-            index.record_results(&queue.results);
-        }
+    if found != Found::Results
+        && let Some(index) = index
+    {
+        index.record_results(&queue.results);
     }
     Ok(found)
 }

@@ -46,7 +46,7 @@ impl ResultFormat {
     fn write_text(&self, result: &TaskResult, report: &mut Report) {
         let tag = if self.tag {
             let body = result.body.as_deref();
-            Some(body.map(TaskBody::line).unwrap_or_default())
+            Some(body.map_or_default(TaskBody::line))
         } else {
             None
         };

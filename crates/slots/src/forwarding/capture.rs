@@ -187,10 +187,10 @@ impl<'a> Capture<'a> {
 
         // Live output goes through the event loop.
         let bytes = self.stdout.tagged(bytes);
-        if self.plan.has_live_stdout() {
-            if let Some(live) = &self.live {
-                return live.push(OutputStream::Stdout, &mut output.stdout, &bytes);
-            }
+        if self.plan.has_live_stdout()
+            && let Some(live) = &self.live
+        {
+            return live.push(OutputStream::Stdout, &mut output.stdout, &bytes);
         }
 
         // Any other output is split into a part to write at once, and a part to buffer.
@@ -287,10 +287,10 @@ impl<'a> Capture<'a> {
     }
 
     pub(crate) fn finish(mut self, status: ExitStatus) -> RunOutput {
-        if let (ExitStatus::TimedOut(timeout), Some(stops)) = (&status, &self.reader_stops) {
-            if let Some(text) = stops.explain(*timeout) {
-                self.outbox.warn(text);
-            }
+        if let (ExitStatus::TimedOut(timeout), Some(stops)) = (&status, &self.reader_stops)
+            && let Some(text) = stops.explain(*timeout)
+        {
+            self.outbox.warn(text);
         }
 
         let RunOutput {

@@ -90,10 +90,9 @@ fn decode(response: &Response<'_>) -> Option<Reply> {
         text(error).map(|reason| Reply::refusal(reason.as_bytes()))
     } else if let Some(encoded) = response.output_base64 {
         text(encoded).map(|encoded| decode_base64_output(&encoded))
-    } else if let Some(output) = response.output {
-        decode_output(output)
     } else {
-        return None;
+        let output = response.output?;
+        decode_output(output)
     };
     Some(decoded.unwrap_or_else(malformed))
 }

@@ -17,7 +17,7 @@ const WARN_AFTER: Duration = Duration::from_secs(8);
 
 /// The longest wait for a persistent command to be seen blocking on its stdin, which shows that it is ready. A limit is
 /// needed because a program that polls its stdin never blocks.
-const TIMEOUT: Duration = Duration::from_secs(5 * 60);
+const TIMEOUT: Duration = Duration::from_mins(5);
 
 const NOT_WAITING: &str = "COMMAND is not yet waiting for a task after 8s. Unless it is still loading, check that \
     it reads tasks from stdin; with --rate, COMMAND gets a task only when it is waiting for input, \

@@ -17,10 +17,10 @@ impl Launcher<'_> {
     pub(super) fn on_frame(&mut self, index: usize, frame: Frame) -> Option<Event> {
         let event = self.dispatch_frame(index, frame)?;
 
-        if let Event::Exited(exit, reason) = &event {
-            if !exit.is_normal(*reason) {
-                self.fates[index] = HostFate::Lost;
-            }
+        if let Event::Exited(exit, reason) = &event
+            && !exit.is_normal(*reason)
+        {
+            self.fates[index] = HostFate::Lost;
         }
 
         // No output precedes the start, so a worker that has just started has no reports yet.

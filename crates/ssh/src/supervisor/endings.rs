@@ -21,10 +21,10 @@ impl Supervisor {
         self.announce_return(index);
 
         // The queue may be empty only because the tasks of a lost worker are not requeued yet.
-        if reason == Reason::NoTasks {
-            if let Some(requeued_at) = self.held_until(index) {
-                return self.restart_at(index, requeued_at);
-            }
+        if reason == Reason::NoTasks
+            && let Some(requeued_at) = self.held_until(index)
+        {
+            return self.restart_at(index, requeued_at);
         }
 
         self.record_departure(index, reason);
@@ -157,10 +157,10 @@ impl Supervisor {
         let requeued_at = self.now.max(renewed_at + self.link.lease) + REQUEUE_TIME;
 
         host.absence.on_lost(requeued_at);
-        if !self.settings.until_done {
-            if let Some(trouble) = &mut host.trouble {
-                trouble.requeued_at = requeued_at;
-            }
+        if !self.settings.until_done
+            && let Some(trouble) = &mut host.trouble
+        {
+            trouble.requeued_at = requeued_at;
         }
 
         if host.absence.is_suspended() {

@@ -90,10 +90,8 @@ fn run_with(
         report.warn(&hint);
     }
     // A `worker run` has already printed this warning before it started its workers.
-    if !is_for_run {
-        if let Some(warning) = args.command.unreplaced_out_warning() {
-            report.warn_always(warning);
-        }
+    if !is_for_run && let Some(warning) = args.command.unreplaced_out_warning() {
+        report.warn_always(warning);
     }
 
     if let (Some(command), Some(body)) = (&command, &args.command.dry_run) {

@@ -33,10 +33,10 @@ pub(super) fn administer(
         (None, guess) => return Ok(on_queue(action, args, guess == Guess::Hinted, report)?),
     };
 
-    if let AdminAction::Delete(consent) = action {
-        if delete_if_elsewhere(&name, consent, given_url(common).as_deref(), report)? {
-            return Ok(ExitCode::DONE);
-        }
+    if let AdminAction::Delete(consent) = action
+        && delete_if_elsewhere(&name, consent, given_url(common).as_deref(), report)?
+    {
+        return Ok(ExitCode::DONE);
     }
 
     let (job, common) = run::select_job(&name, common, &args.given, report)?;

@@ -126,10 +126,10 @@ impl Modelled {
     }
 
     fn record_reply_address(&mut self, client: ChannelId, reply: &Reply) {
-        if let Reply::Delivered { tag, task, .. } = reply {
-            if let Some(to) = task.properties.reply_to() {
-                self.reply_addresses.insert((client, *tag), to.to_owned());
-            }
+        if let Reply::Delivered { tag, task, .. } = reply
+            && let Some(to) = task.properties.reply_to()
+        {
+            self.reply_addresses.insert((client, *tag), to.to_owned());
         }
     }
 

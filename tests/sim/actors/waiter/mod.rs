@@ -256,11 +256,12 @@ impl Waiter {
     fn proceed(&mut self, world: &mut World) {
         while let (Some(asking), Some(wire)) = (&mut self.asking, self.wire) {
             let overlaps = world.is_pipelined(wire);
-            if let Question::Observe(plan) = asking.question {
-                if !asking.has_started_counts && (overlaps || !self.surveying.is_pending()) {
-                    asking.has_started_counts = true;
-                    self.counting.start(world, wire, plan.scope);
-                }
+            if let Question::Observe(plan) = asking.question
+                && !asking.has_started_counts
+                && (overlaps || !self.surveying.is_pending())
+            {
+                asking.has_started_counts = true;
+                self.counting.start(world, wire, plan.scope);
             }
             if self.surveying.is_pending() || self.counting.is_pending() {
                 return;

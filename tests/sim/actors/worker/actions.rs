@@ -164,7 +164,7 @@ impl WorkerActor {
             took /= 100;
         }
         let fleet = &self.plan.fleet;
-        if fleet.broken.contains(&world.now) && key.unwrap_or(0) % fleet.fails_every == 0 {
+        if fleet.broken.contains(&world.now) && key.unwrap_or(0).is_multiple_of(fleet.fails_every) {
             took = fleet.fails_after;
             outcome = Some(ExitStatus::Exit(1).into());
         }

@@ -348,7 +348,8 @@ impl WorkerActor {
         }
         // As with the real ready queue, a slot usually starts its next task before the core knows.
         let next = self.core.next_tasks().next().cloned();
-        if let Some(job) = next.filter(|_| !outcome.may_stop_worker() && number % 4 != 0) {
+        if let Some(job) = next.filter(|_| !outcome.may_stop_worker() && !number.is_multiple_of(4))
+        {
             self.feed(world, Input::FinishedAndContinued(slot, outcome));
             self.start(world, audit, slot, &job);
             return self.feed(world, Input::Time);

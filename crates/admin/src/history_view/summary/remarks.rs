@@ -22,13 +22,13 @@ pub(crate) fn remarks(balance: &Balance, statistics: &Statistics, alert: Style) 
     }
 
     // If the oldest records are gone, the statistics cover only the rest of the job.
-    if balance.is_trimmed() {
-        if let Some(span) = statistics.span {
-            let start = format_rfc3339_seconds(time(span.start_ms));
-            lines.push(format!(
-                "medians, charts and slowest tasks are those since {start}"
-            ));
-        }
+    if balance.is_trimmed()
+        && let Some(span) = statistics.span
+    {
+        let start = format_rfc3339_seconds(time(span.start_ms));
+        lines.push(format!(
+            "medians, charts and slowest tasks are those since {start}"
+        ));
     }
 
     lines.extend(explain_dead_letter_count(balance));

@@ -13,12 +13,12 @@ pub struct AfterMeter<W> {
 
 impl<W: Write> Write for AfterMeter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.has_meter {
-            if let Some(first) = bytes.iter().find(|byte| **byte != b'\r') {
-                self.has_meter = false;
-                if *first != b'\n' {
-                    erase_line();
-                }
+        if self.has_meter
+            && let Some(first) = bytes.iter().find(|byte| **byte != b'\r')
+        {
+            self.has_meter = false;
+            if *first != b'\n' {
+                erase_line();
             }
         }
         self.to.write(bytes)

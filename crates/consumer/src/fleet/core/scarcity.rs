@@ -7,8 +7,8 @@ use wq_base::{Backoff, Limit};
 /// How long the worker does without its optional connections, channels or queues after it first hits the broker's limit
 /// on them. The time doubles with each further hit, because trying again is costly: exceeding a channel limit closes
 /// the worker's connection.
-const MIN_RELEASE: Duration = Duration::from_secs(5 * 60);
-const MAX_RELEASE: Duration = Duration::from_secs(24 * 60 * 60);
+const MIN_RELEASE: Duration = Duration::from_mins(5);
+const MAX_RELEASE: Duration = Duration::from_hours(24);
 
 #[derive(Default)]
 pub(super) struct Scarcity {

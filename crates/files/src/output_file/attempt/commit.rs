@@ -208,7 +208,7 @@ impl Attempt<'_> {
 
             let is_marked =
                 is_empty && !is_older(result.version.modified, new.file.version.modified);
-            Some((old, new)).filter(|_| old.file.version != new.file.version && !is_marked)
+            (old.file.version != new.file.version && !is_marked).then_some((old, new))
         })
     }
 }

@@ -240,7 +240,7 @@ impl<'a> Attempt<'a> {
         self.dispose(remains, mark, warnings);
 
         // Only one obstacle is reported.
-        let lost_files = Some(Obstacle::LostFiles).filter(|_| has_taken_files);
+        let lost_files = has_taken_files.then_some(Obstacle::LostFiles);
         let obstacle = lost_files.or(stray_output).or(file_in_the_way);
         AttemptEnd::Failed {
             reason,

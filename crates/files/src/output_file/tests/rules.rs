@@ -6,7 +6,7 @@ use crate::output_file::rules::{
 /// Builds the facts that `words` name.
 fn facts(words: &str) -> Facts {
     let has = |word| words.split(' ').any(|given| given == word);
-    let choose = |word, found| Some(found).filter(|_| has(word));
+    let choose = |word, found| has(word).then_some(found);
 
     let found = choose("file", Found::File)
         .or(choose("marker", Found::EmptyFile))

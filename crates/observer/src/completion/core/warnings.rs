@@ -103,10 +103,11 @@ impl Warnings {
 
         // The queue can falsely seem to have no leader node when workers exit while they are being asked for their
         // status.
-        if now.may_lack_leader && self.lacked_leader {
-            if let Some(fault) = &now.work_fault {
-                warnings.push(Warning::plain(format!("{fault}; waiting")));
-            }
+        if now.may_lack_leader
+            && self.lacked_leader
+            && let Some(fault) = &now.work_fault
+        {
+            warnings.push(Warning::plain(format!("{fault}; waiting")));
         }
         self.lacked_leader = now.may_lack_leader;
     }

@@ -218,13 +218,13 @@ impl<P: Content> Core<P> {
 
     /// Reports the outcome of `entry`, the message that was found to close the channel or connection with `fault`.
     fn refuse_cause(&mut self, entry: Entry<P>, fault: &Fault) {
-        if let Destination::Reply(address) = &entry.to {
-            if fault.is_transient() {
-                // Remember the address, because every further result for it would close the connection again. No
-                // client can receive this result, so it counts as confirmed.
-                self.limits.mark_unreachable(address.clone());
-                return self.confirm(entry);
-            }
+        if let Destination::Reply(address) = &entry.to
+            && fault.is_transient()
+        {
+            // Remember the address, because every further result for it would close the connection again. No
+            // client can receive this result, so it counts as confirmed.
+            self.limits.mark_unreachable(address.clone());
+            return self.confirm(entry);
         }
 
         match fault.kind {

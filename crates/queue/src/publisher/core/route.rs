@@ -150,11 +150,11 @@ impl<P: Content> Routes<P> {
         }
 
         let route = route(to.clone(), config);
-        if is_results(to) {
-            if let Some(free) = self.idle_results_route() {
-                self.list[free] = route;
-                return free;
-            }
+        if is_results(to)
+            && let Some(free) = self.idle_results_route()
+        {
+            self.list[free] = route;
+            return free;
         }
 
         self.list.push(route);

@@ -264,8 +264,7 @@ impl<C: Client> Driver<'_, C> {
     pub(super) fn take_acks(&mut self) -> Vec<AckToken> {
         self.client
             .result_sink()
-            .map(ResultSink::take_acks)
-            .unwrap_or_default()
+            .map_or_default(ResultSink::take_acks)
     }
 
     /// Acknowledges the task results that the client has finished writing, and returns whether there were any. If an

@@ -18,7 +18,7 @@ use wq_amqp::{
 use wq_base::refusal::is_missing;
 use wq_base::{Fault, Kind, Limit, run_with_timeout};
 
-const NOTICE_LIFETIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const NOTICE_LIFETIME: Duration = Duration::from_hours(30 * 24);
 
 /// Changes the indexes of a work queue, which are the queues that list its delay queues and results
 /// queues. Each change uses a short-lived connection, so that a refusal, an alarm or a node that is
@@ -121,10 +121,10 @@ impl IndexWriter {
             Err(fault) => fault,
         };
 
-        if let Some(delay) = self.missing_delay(request, &fault) {
-            if let Some(warning) = self.record_delay(delay) {
-                warn(warning);
-            }
+        if let Some(delay) = self.missing_delay(request, &fault)
+            && let Some(warning) = self.record_delay(delay)
+        {
+            warn(warning);
         }
         (
             self.retry_at_queue_limit(request, fault, version, warn),

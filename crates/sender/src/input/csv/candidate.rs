@@ -111,13 +111,13 @@ impl Candidate {
             ));
         }
 
-        if header.is_comment {
-            if let Some(after_comments) = below.iter().find(|row| !row.is_comment) {
-                return Some(format!(
-                    "although it looks like a comment; if it is one, use --csv-header {}",
-                    after_comments.line
-                ));
-            }
+        if header.is_comment
+            && let Some(after_comments) = below.iter().find(|row| !row.is_comment)
+        {
+            return Some(format!(
+                "although it looks like a comment; if it is one, use --csv-header {}",
+                after_comments.line
+            ));
         }
 
         if looks_like_data(header, below) {

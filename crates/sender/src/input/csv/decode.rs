@@ -41,10 +41,8 @@ struct Utf16<R> {
 impl<R> Utf16<R> {
     /// Decodes all complete characters in `undecoded`.
     fn decode(&mut self) -> Vec<u8> {
-        let pairs = self.undecoded.chunks_exact(2);
-        let mut units: Vec<u16> = pairs
-            .map(|pair| (self.code_unit)([pair[0], pair[1]]))
-            .collect();
+        let (pairs, _) = self.undecoded.as_chunks();
+        let mut units: Vec<u16> = pairs.iter().copied().map(self.code_unit).collect();
         if matches!(units.last(), Some(0xd800..=0xdbff)) {
             // The last unit is the first half of a surrogate pair, so it stays undecoded until the second half is read.
             units.pop();

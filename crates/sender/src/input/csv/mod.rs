@@ -137,12 +137,12 @@ impl CsvReader {
 
         // The input has ended. If it had only a header, that line may have been meant as data.
         self.is_finished = true;
-        if self.count == 0 {
-            if let Some(header) = self.header.describe() {
-                self.warnings.push(format!(
-                    "{header}, but no row follows; if the file has no header, use --csv-columns NAMES"
-                ));
-            }
+        if self.count == 0
+            && let Some(header) = self.header.describe()
+        {
+            self.warnings.push(format!(
+                "{header}, but no row follows; if the file has no header, use --csv-columns NAMES"
+            ));
         }
         Ok(())
     }

@@ -115,7 +115,7 @@ impl<R: Read> Rows<R> {
         let Some(end) = memchr2(b'\n', b'\r', buffer) else {
             return false;
         };
-        memchr_iter(b'"', &buffer[..end]).count() % 2 == 0
+        memchr_iter(b'"', &buffer[..end]).count().is_multiple_of(2)
     }
 
     /// Returns the number of input bytes consumed so far.

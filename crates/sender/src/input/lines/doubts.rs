@@ -27,10 +27,10 @@ pub(super) struct Doubts {
 impl Doubts {
     /// Returns a warning if `line`, the body of task `number`, is suspicious in a way that has not been reported yet.
     pub(super) fn new_warning(&mut self, number: u64, line: &[u8]) -> Option<String> {
-        if number == 1 {
-            if let Some(warning) = pretty_json_warning(line) {
-                return Some(warning);
-            }
+        if number == 1
+            && let Some(warning) = pretty_json_warning(line)
+        {
+            return Some(warning);
         }
 
         let doubt = hidden_line_end(line).or_else(|| hidden_space(line))?;

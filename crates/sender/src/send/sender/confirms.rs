@@ -92,10 +92,10 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
                 queue_type,
                 version,
             } => {
-                if self.config.has_priority {
-                    if let Some(note) = priority_note(&self.config.queue, queue_type, version) {
-                        reporter.warn(&note);
-                    }
+                if self.config.has_priority
+                    && let Some(note) = priority_note(&self.config.queue, queue_type, version)
+                {
+                    reporter.warn(&note);
                 }
             }
         }

@@ -95,7 +95,7 @@ pub(super) fn exit_code(text: &str) -> Result<u8, String> {
 /// Parses a retry delay of 1 ms to 20 days. A retry waits in a broker queue that must expire later than the retry, and
 /// both times (`x-message-ttl`, `x-expires`) must be whole milliseconds below 2^32.
 fn retry_delay(text: &str) -> Result<Duration, String> {
-    let range = Duration::from_millis(1)..=Duration::from_secs(20 * 24 * 60 * 60);
+    let range = Duration::from_millis(1)..=Duration::from_hours(20 * 24);
     duration_in(text, range, "it must be between 1ms and 20 days")
 }
 

@@ -335,7 +335,7 @@ fn start_interval(text: &str) -> Result<Duration, String> {
 
     let seconds = period.map_err(|_| FORMAT)?.as_secs_f64() / count;
     let interval = Duration::try_from_secs_f64(seconds).unwrap_or_default();
-    let range = Duration::from_micros(100)..=Duration::from_secs(24 * 60 * 60);
+    let range = Duration::from_micros(100)..=Duration::from_hours(24);
     if !range.contains(&interval) {
         return Err("it must be between 1/d and 10000/s".to_owned());
     }

@@ -44,10 +44,10 @@ pub fn print(
         report.on_stdout(|_| write(&mut stdout))
     };
 
-    if result.is_err() {
-        if let Some(file) = stdout_file() {
-            let _ = take_back(file, stdout.written);
-        }
+    if result.is_err()
+        && let Some(file) = stdout_file()
+    {
+        let _ = take_back(file, stdout.written);
     }
     result
 }

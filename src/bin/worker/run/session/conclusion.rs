@@ -96,10 +96,10 @@ impl Conclusion<'_> {
     /// Deletes the queues of a new job in which nothing has run. Saves the record of any other job, and of one whose
     /// queues cannot be deleted.
     fn carry_out(&mut self, plan: Plan, report: &Report) -> Disposal {
-        if let Some(deletion) = plan.deletion {
-            if self.delete_queues(deletion, report).unwrap_or(false) {
-                return Disposal::Deleted;
-            }
+        if let Some(deletion) = plan.deletion
+            && self.delete_queues(deletion, report).unwrap_or(false)
+        {
+            return Disposal::Deleted;
         }
 
         match self.job.advance(Transition::Concluded(plan.outcome)) {

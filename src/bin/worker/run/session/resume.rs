@@ -124,10 +124,10 @@ fn find(
 /// Locks the chosen job, and returns it with its current record. Fails if another process is running it.
 fn lock_chosen_job(choice: Choice, broker: &Broker, report: &Report) -> Result<(Job, Lock), Fault> {
     let job = choice.job;
-    if let Some(newer) = choice.finished_since {
-        if !job.is_running() {
-            choice::announce_old_job(&job, &newer, report);
-        }
+    if let Some(newer) = choice.finished_since
+        && !job.is_running()
+    {
+        choice::announce_old_job(&job, &newer, report);
     }
 
     let lock = job.lock_with_note(report)?;
@@ -197,10 +197,10 @@ fn apply_options(
     work.check_transfer().map_err(unusable)?;
     let worker = CallOptions::recorded(&work).map_err(unusable)?.worker;
     announce(job, &work, report);
-    if request.has_command() {
-        if let Some(warning) = worker.command.unreplaced_out_warning() {
-            report.warn_always(warning);
-        }
+    if request.has_command()
+        && let Some(warning) = worker.command.unreplaced_out_warning()
+    {
+        report.warn_always(warning);
     }
 
     // Check the program before dead letters are replayed, so that they keep their causes if it cannot run.

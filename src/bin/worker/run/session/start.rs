@@ -283,14 +283,14 @@ fn note_unfinished(
         return;
     }
 
-    if let Ok(Some(Leftovers { tasks, dead, .. })) = Leftovers::count(connection, name) {
-        if tasks + dead > 0 {
-            let inputs = counted(tasks + dead, "input");
-            let hint = broker.next_line(job, false);
-            report.note(&format!(
+    if let Ok(Some(Leftovers { tasks, dead, .. })) = Leftovers::count(connection, name)
+        && tasks + dead > 0
+    {
+        let inputs = counted(tasks + dead, "input");
+        let hint = broker.next_line(job, false);
+        report.note(&format!(
                 "starting a new job; job {name} still has {inputs}; to continue that job instead: {hint}"
             ));
-        }
     }
 }
 

@@ -177,10 +177,11 @@ impl Dispatch {
     /// Returns the most room of any host, including those that may soon be back. While a listed host has yet to connect,
     /// there is no known limit.
     fn most_room(&self, now: Instant) -> u64 {
-        if let OtherHosts::Listed(count) = self.other_hosts {
-            if self.answered.len() < count && now < self.started_at + ABSENCE {
-                return u64::MAX;
-            }
+        if let OtherHosts::Listed(count) = self.other_hosts
+            && self.answered.len() < count
+            && now < self.started_at + ABSENCE
+        {
+            return u64::MAX;
         }
 
         let connected = self.hosts.values().map(|host| host.best_room);

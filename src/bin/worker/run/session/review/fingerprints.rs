@@ -246,7 +246,7 @@ fn encode(name: NameHash, fingerprint: Fingerprint) -> impl Iterator<Item = u8> 
 }
 
 fn decode(bytes: &[u8]) -> impl Iterator<Item = (NameHash, Fingerprint)> {
-    bytes.chunks_exact(ENTRY_SIZE).map(|entry| {
+    bytes.as_chunks::<ENTRY_SIZE>().0.iter().map(|entry| {
         let (name, fingerprint) = entry.split_at(ENTRY_SIZE / 2);
         (
             NameHash(first_number(name)),

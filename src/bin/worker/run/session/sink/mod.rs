@@ -424,10 +424,10 @@ impl OutcomeSink for LedgerSink {
     /// receipt tells the worker whether it may acknowledge the task.
     fn record(&self, outcome: &TaskOutcome, output: &Output) -> Receipt {
         // The review comes first, or a crash could leave a success with the fingerprints of an earlier success.
-        if let (Some(review), Some(position)) = (self.review.get(), outcome.position) {
-            if outcome.ending.is_success() {
-                review.on_success(position);
-            }
+        if let (Some(review), Some(position)) = (self.review.get(), outcome.position)
+            && outcome.ending.is_success()
+        {
+            review.on_success(position);
         }
 
         let mut state = self.state();

@@ -192,10 +192,11 @@ impl State {
         let recovery = self.failures.on_outcome(position, failure);
 
         // Name the input whose error has been printed. `--verbose` has already done so, at the failed attempt.
-        if let Some(text) = recovery {
-            if !self.report.is_verbose() && outcome.ending.is_success() {
-                self.report.warn_always(&text);
-            }
+        if let Some(text) = recovery
+            && !self.report.is_verbose()
+            && outcome.ending.is_success()
+        {
+            self.report.warn_always(&text);
         }
     }
 
