@@ -38,7 +38,7 @@ pub use delivered_task::{DeliveredTask, FilesId};
 pub use environment::is_task_variable;
 pub use exit_status::{CannotRun, ExitStatus, FetchEnd, Outcome};
 pub use forwarding::{LogDir, OutputPlan};
-pub use lookup::{exported_function, find_program};
+pub use lookup::{exported_function, find_program, functions_in};
 pub use moment::Moment;
 pub use outbox::{Outbox, SlotMessage};
 pub use process::suspension::Suspension;

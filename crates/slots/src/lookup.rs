@@ -1,6 +1,7 @@
 //! Finds a command's executable, or explains why it cannot run.
 
 use rustix::fs::Access;
+use std::collections::BTreeMap;
 use std::env;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
@@ -103,6 +104,28 @@ pub fn exported_function(name: &str) -> Option<(String, OsString)> {
     variables
         .into_iter()
         .find_map(|variable| env::var_os(&variable).map(|value| (variable, value)))
+}
+
+/// Returns the exported functions that `line` names, directly or through other functions. Each name maps to the
+/// function's environment variable and its body.
+pub fn functions_in(line: OsString) -> BTreeMap<String, (String, OsString)> {
+    let mut functions = BTreeMap::new();
+    let mut texts = vec![line];
+
+    while let Some(text) = texts.pop() {
+        let text = text.to_string_lossy();
+        for name in text.split(|c: char| !c.is_alphanumeric() && !"_-.:".contains(c)) {
+            if functions.contains_key(name) {
+                continue;
+            }
+            if let Some((variable, body)) = exported_function(name) {
+                texts.push(body.clone());
+                functions.insert(name.to_owned(), (variable, body));
+            }
+        }
+    }
+
+    functions
 }
 
 fn check_executable(path: &Path) -> Result<(), String> {

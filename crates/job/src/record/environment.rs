@@ -1,6 +1,6 @@
 //! The variables and functions that a job's command takes from the environment. Their values are not recorded.
 
-use super::work::{Work, functions_in};
+use super::work::Work;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
@@ -9,7 +9,7 @@ use wq_ledger::matching::digest_of;
 use wq_options::name::Name;
 use wq_options::scope::{Scope, within};
 use wq_queue::queues::QueueName;
-use wq_slots::exported_function;
+use wq_slots::{exported_function, functions_in};
 use wq_template::is_shell;
 
 /// The parts of a variable's name that suggest a secret. Nothing is derived from the value of such a variable.

@@ -1,6 +1,5 @@
 //! The command and the options of a job, as the words that its record stores.
 
-use std::collections::BTreeMap;
 use std::env;
 use std::ffi::{OsStr, OsString};
 use std::fmt::Display;
@@ -9,7 +8,7 @@ use std::str::FromStr as _;
 use wq_options::GivenOption;
 use wq_options::name::{Name, is_among};
 use wq_options::scope::{Scope, within};
-use wq_slots::exported_function;
+use wq_slots::functions_in;
 use wq_ssh::{Host, HostList, parse_workdir};
 
 /// What a job runs for each task.
@@ -158,28 +157,6 @@ fn parse_value<T, E: Display>(
         .to_str()
         .ok_or_else(|| format!("the job's --{name} is not UTF-8"))?;
     parse(text).map_err(|why| format!("the job's --{name} is invalid: {why}"))
-}
-
-/// Returns the exported functions that `line` names, directly or through other functions. Each name maps to the
-/// function's environment variable and its body.
-pub fn functions_in(line: OsString) -> BTreeMap<String, (String, OsString)> {
-    let mut functions = BTreeMap::new();
-    let mut texts = vec![line];
-
-    while let Some(text) = texts.pop() {
-        let text = text.to_string_lossy();
-        for name in text.split(|c: char| !c.is_alphanumeric() && !"_-.:".contains(c)) {
-            if functions.contains_key(name) {
-                continue;
-            }
-            if let Some((variable, body)) = exported_function(name) {
-                texts.push(body.clone());
-                functions.insert(name.to_owned(), (variable, body));
-            }
-        }
-    }
-
-    functions
 }
 
 #[cfg(test)]

@@ -4,10 +4,9 @@ use crate::consume::CommandArgs;
 use std::path::Path;
 use wq_base::escape;
 use wq_job::record::work::Work;
-use wq_job::record::work::functions_in;
 use wq_options::name::Name;
 use wq_sender::{CombinedList, ValueSource};
-use wq_slots::exported_function;
+use wq_slots::{exported_function, functions_in};
 use wq_template::is_shell;
 
 /// Options whose value is a separator, as in `cut -d ';'`.
