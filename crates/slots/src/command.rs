@@ -2,6 +2,7 @@
 
 use crate::config::{CommandConfig, Mode, Protocol, TimeLimits};
 use crate::environment::{Environment, variable};
+use crate::guards::Guards;
 use crate::lookup::find_program;
 use crate::process::spawn::{Stdio, in_directory, spawn};
 use crate::shell::Shell;
@@ -37,20 +38,24 @@ struct Executable {
     path: CString,
     prefix: Vec<CString>,
     arguments: Arguments,
+    guards: Option<Guards>,
 }
 
 impl Executable {
     /// Finds the shell that runs `line`.
     fn shell(
-        line: Line,
+        mut line: Line,
         syntax: &Syntax,
         transferred_program: Option<&Path>,
     ) -> Result<Self, Fault> {
         let shell = Shell::for_line(&line, transferred_program)?;
+        let guards = Guards::add_to(&mut line, shell.dialect());
+
         Ok(Self {
             path: c_string(&shell.path),
             prefix: shell.words().iter().map(c_string).collect(),
             arguments: Arguments::of_line(line, syntax),
+            guards: Some(guards),
         })
     }
 
@@ -64,6 +69,7 @@ impl Executable {
             path: c_string(&path),
             prefix: vec![c_string(&config.program)],
             arguments: Arguments::parse(&config.arguments, config.mode.syntax()),
+            guards: None,
         })
     }
 }
@@ -79,6 +85,8 @@ pub struct TaskCommand {
     /// The words before the arguments: the program's name as the user wrote it, or the shell's name and options.
     prefix: Vec<CString>,
     arguments: Arguments,
+    /// `None` unless the command is a shell line.
+    guards: Option<Guards>,
     is_for_run: bool,
     suspects: Suspects,
     suspects_beside_input: Suspects,
@@ -125,6 +133,7 @@ impl TaskCommand {
             path: executable.path,
             prefix: executable.prefix,
             arguments: executable.arguments,
+            guards: executable.guards,
             is_for_run: config.is_for_run,
             suspects,
             suspects_beside_input,
@@ -151,6 +160,10 @@ impl TaskCommand {
 
     pub fn transfer(&self) -> Option<&Client> {
         self.transfer.as_ref()
+    }
+
+    pub(super) fn is_shell_line(&self) -> bool {
+        self.guards.is_some()
     }
 
     pub(super) fn is_for_run(&self) -> bool {
@@ -271,31 +284,25 @@ impl TaskCommand {
         stdio: Stdio<'_>,
     ) -> io::Result<Pid> {
         let words = self.words(input(slot, job), paths.staged);
-        let words = words.map_err(io::Error::other)?;
-        let words: Vec<&CStr> = words.iter().map(AsRef::as_ref).collect();
+        let mut words = words.map_err(io::Error::other)?;
 
-        let mut own_variables = self.environment.specific(slot, job);
+        let mut replacements = match &self.guards {
+            Some(guards) => guards.prepare(&mut words),
+            None => Vec::new(),
+        };
         if let Some(directory) = paths.directory {
-            own_variables.push(variable("PWD", directory));
+            replacements.push(variable("PWD", directory));
         }
-        let mut variables = self.common_variables(paths);
-        variables.extend(own_variables.iter().map(CString::as_c_str));
+        let specific = self.environment.specific(slot, job);
+        let mut variables = self.environment.common_with(&replacements);
+        variables.extend(specific.iter().map(CString::as_c_str));
 
+        let words: Vec<&CStr> = words.iter().map(AsRef::as_ref).collect();
         let start = || spawn(&self.path, &words, &variables, stdio);
         match paths.directory {
             Some(directory) => in_directory(directory, start),
             None => start(),
         }
-    }
-
-    /// Returns the environment variables that all attempts share. Omits `PWD` if `paths` has a working directory.
-    fn common_variables(&self, paths: Paths<'_>) -> Vec<&CStr> {
-        let common = self.environment.common();
-        let mut variables: Vec<&CStr> = common.iter().map(CString::as_c_str).collect();
-        if paths.directory.is_some() {
-            variables.retain(|variable| !variable.to_bytes().starts_with(b"PWD="));
-        }
-        variables
     }
 
     /// Classifies an error of [`Self::spawn`]. Returns `Ok` if only this task fails, and `Err` if the problem affects

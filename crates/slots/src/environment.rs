@@ -5,7 +5,7 @@
 use crate::DeliveredTask;
 use crate::config::EnvironmentConfig;
 use std::collections::BTreeMap;
-use std::ffi::{CString, OsStr, OsString};
+use std::ffi::{CStr, CString, OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use wq_base::CONCEALED;
@@ -95,9 +95,16 @@ impl Environment {
         }
     }
 
-    /// Returns the variables that all commands get.
-    pub(crate) fn common(&self) -> &[CString] {
-        &self.common
+    /// Returns the variables that all commands get, with `replacements` in place of those of the same names.
+    pub(crate) fn common_with<'a>(&'a self, replacements: &'a [CString]) -> Vec<&'a CStr> {
+        let mut variables: Vec<&CStr> = self.common.iter().map(CString::as_c_str).collect();
+        for replacement in replacements {
+            let mut parts = replacement.as_bytes().split_inclusive(|byte| *byte == b'=');
+            let name = parts.next().unwrap_or_default();
+            variables.retain(|variable| !variable.to_bytes().starts_with(name));
+            variables.push(replacement);
+        }
+        variables
     }
 
     /// Returns the environment variables that describe `slot` and the task `job`. `job` is `None` for a persistent

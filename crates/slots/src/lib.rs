@@ -1,7 +1,7 @@
 //! Turns tasks into outcomes, without knowing of a broker. Each slot is a thread that runs the command for one task at a
 //! time. Start reading at `slot`, then `one_shot`.
 //!
-//! - `config`, `command`, `lookup`, `shell` and `environment` determine what is started;
+//! - `config`, `command`, `lookup`, `shell`, `guards` and `environment` determine what is started;
 //! - `one_shot` starts a process per task, and `persistent` keeps one for many tasks;
 //! - `output_file` skips or commits the file of `--output`, and `transfer` does so for files that travel;
 //! - `slot` is the state that both use, and `ready` the queue from which they take their next task;
@@ -16,6 +16,7 @@ mod delivered_task;
 mod environment;
 mod exit_status;
 mod forwarding;
+mod guards;
 mod lookup;
 mod moment;
 mod one_shot;

@@ -8,7 +8,7 @@ use crate::process::deadline::Deadline;
 use crate::process::session;
 use crate::run_output::RunOutput;
 use crate::slot::{Slot, SlotRequest};
-use crate::{CannotRun, DeliveredTask, ExitStatus, Outcome, output_file, transfer};
+use crate::{CannotRun, DeliveredTask, ExitStatus, Outcome, guards, output_file, transfer};
 use crossbeam_channel::Receiver;
 use memchr::memmem;
 use rustix::event::PollFlags;
@@ -198,6 +198,9 @@ fn run(
     let group = child.pid();
     read_late_output(slot, child, buffer, &mut capture);
     let mut run = capture.finish(deadline.timed_out().unwrap_or(status));
+    if command.is_shell_line() {
+        guards::explain(&mut run.outcome);
+    }
     run.has_left_processes = command.transfer().is_some() && test_kill_process_group(group).is_ok();
 
     // Treat the exit codes of `--ok-exit` as success, unless the command's terminal has been closed. In that case the

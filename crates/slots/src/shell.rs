@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use wq_base::{Fault, Kind, escape};
-use wq_template::Line;
+use wq_template::{Dialect, Line};
 
 pub struct Shell {
     pub(super) path: PathBuf,
@@ -29,6 +29,14 @@ impl Shell {
             shell.check_program(name)?;
         }
         Ok(shell)
+    }
+
+    pub(super) fn dialect(&self) -> Dialect {
+        if self.is_bash {
+            Dialect::Bash
+        } else {
+            Dialect::Sh
+        }
     }
 
     /// Returns the shell's name, and the arguments that precede the script.

@@ -25,7 +25,7 @@ mod values;
 pub use display::CommandDisplay;
 pub use expand::Arguments;
 pub use hints::{literal_placeholder_hints, log_dir_hint};
-pub use line::{Evaluation, Line};
+pub use line::{Dialect, Evaluation, GuardedScript, Line, Variable, guard, take_pipe_failure};
 pub use output_name::{OUT_COLUMN, unreplaced_out_warning};
 pub use parse::{OutputTemplate, Syntax};
 pub use shell::{ScriptMistake, is_shell, script_mistake};

@@ -1,7 +1,7 @@
 //! Starts and reaps processes.
 
 use nix::spawn::{PosixSpawnAttr, PosixSpawnFileActions, PosixSpawnFlags, posix_spawn};
-use nix::sys::signal::{SIGPIPE, SIGUSR1, SIGUSR2, SigSet};
+use nix::sys::signal::{SIGPIPE, SIGUSR1, SIGUSR2, SIGVTALRM, SigSet};
 use rustix::io::Errno;
 use rustix::process::{Pid, WaitOptions, WaitStatus, waitpid};
 use std::ffi::CStr;
@@ -49,9 +49,9 @@ pub(crate) fn spawn(
     // Unblock all signals in the new process. It would otherwise inherit those that the worker blocks, such as HUP
     // under `nohup`.
     attributes.set_sigmask(&SigSet::empty())?;
-    // Restore the default action of these signals in the new process: Rust's runtime ignores PIPE, and the worker uses
-    // USR1 and USR2 for itself.
-    attributes.set_sigdefault(&(SIGPIPE | SIGUSR1 | SIGUSR2))?;
+    // Restore the default action of these signals in the new process: Rust's runtime ignores PIPE, the worker uses
+    // USR1 and USR2 for itself, and VTALRM must end a shell line.
+    attributes.set_sigdefault(&(SIGPIPE | SIGUSR1 | SIGUSR2 | SIGVTALRM))?;
 
     let pid = posix_spawn(path, &actions, &attributes, arguments, environment)?;
     Pid::from_raw(pid.as_raw()).ok_or(Errno::SRCH.into())

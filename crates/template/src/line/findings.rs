@@ -2,6 +2,7 @@
 
 use super::MARK;
 use super::hole::{Hole, Number};
+use super::token::Token;
 use std::collections::{HashMap, HashSet};
 
 /// The variables that the shell sets by itself. They may hold a part of the task's input even though the command line
@@ -12,6 +13,8 @@ const IMPLICIT: &str = "_ OPTARG BASH_REMATCH";
 #[derive(Default)]
 pub(super) struct Findings {
     pub holes: Vec<Hole>,
+    /// The tokens of each list of commands that has been scanned to its end.
+    pub lists: Vec<Vec<Token>>,
     /// The first construct in the command line that would run a placeholder's value as code.
     pub evaluator: Option<Evaluator>,
     /// The nesting depth and the name of the shell command line's main program. The main program is the first program

@@ -3,15 +3,18 @@
 //! No value is pasted into the line. Each placeholder becomes a reference to a variable, and the values are passed as
 //! the shell's arguments. `scanner` and `words` follow the line's syntax, to find the quoting around each placeholder
 //! (its `hole`). `usage` and `readers` find the common commands that evaluate a value once more. No scan can find them
-//! all.
+//! all. `guard` uses the scan's `token`s to make a failure before a pipe fail the line.
 
 mod findings;
+mod guard;
 mod hole;
 mod readers;
 mod scanner;
+mod token;
 mod usage;
 mod words;
 
+pub use guard::{Dialect, GuardedScript, Variable, guard, take_pipe_failure};
 pub(super) use hole::{Reader, quoted_value};
 
 use findings::{Exposure, Findings, is_name};
@@ -52,20 +55,22 @@ pub struct Line {
     program: Option<Vec<u8>>,
 }
 
-/// Scans the command line that `segments` make up, with `MARK` in place of each placeholder.
-fn scan_segments(segments: &[Segment]) -> Result<Findings, String> {
-    let mut marked = Vec::new();
-    let mut are_inputs = Vec::new();
-    for segment in segments {
-        if let Segment::Text(text) = segment {
-            marked.extend(text);
-        } else {
-            marked.push(MARK);
-            are_inputs.push(segment.is_input());
-        }
-    }
+/// Returns the command line that `segments` make up, with `MARK` in place of each placeholder.
+fn marked(segments: &[Segment]) -> Vec<u8> {
+    let parts = segments.iter().map(|segment| match segment {
+        Segment::Text(text) => &text[..],
+        _ => &[MARK],
+    });
+    parts.flatten().copied().collect()
+}
 
-    scanner::scan(&marked, are_inputs)
+fn scan_segments(segments: &[Segment]) -> Result<Findings, String> {
+    let placeholders = segments
+        .iter()
+        .filter(|segment| !matches!(segment, Segment::Text(_)));
+    let are_inputs = placeholders.map(Segment::is_input).collect();
+
+    scanner::scan(&marked(segments), are_inputs)
         .map_err(|why| format!("cannot parse the quoting of COMMAND: {why}"))
 }
 
@@ -108,6 +113,26 @@ impl Line {
             has_functions: !found.functions.is_empty(),
             program: found.program.map(|(_depth, name)| name),
         })
+    }
+
+    /// Returns the line as it was typed, with NUL in place of each placeholder.
+    pub fn without_placeholders(&self) -> Vec<u8> {
+        marked(&self.segments)
+    }
+
+    /// Puts [`guard`]s into the line, and returns the environment variables that it then needs.
+    pub fn guard(&mut self, functions: &[Variable], dialect: Dialect) -> Vec<Variable> {
+        let Some(guarded) = guard(&marked(&self.segments), functions, dialect) else {
+            return Vec::new();
+        };
+
+        let segments = std::mem::take(&mut self.segments).into_iter();
+        let mut placeholders = segments.filter(|segment| !matches!(segment, Segment::Text(_)));
+        for text in guarded.text.split(|byte| *byte == MARK) {
+            self.segments.push(Segment::Text(text.to_vec()));
+            self.segments.extend(placeholders.next());
+        }
+        guarded.variables
     }
 
     /// Whether the command is a lone `{}`, so that each input is itself a shell command line.

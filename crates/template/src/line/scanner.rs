@@ -5,6 +5,7 @@
 
 use super::findings::{Evaluator, Findings, Word};
 use super::hole::Quoting;
+use super::token::{Kind, Token};
 use super::{MARK, usage};
 
 /// The maximum nesting depth of substitutions and quotes in a shell command line. The scanner recurses for each level,
@@ -79,6 +80,13 @@ pub(super) fn scan(text: &[u8], are_inputs: Vec<bool>) -> Scan<Findings> {
     Ok(found)
 }
 
+/// Returns the tokens of each list of commands in `text`: the script itself, and each substitution such as `$(…)`.
+pub(super) fn tokenize(text: &[u8]) -> Scan<Vec<Vec<Token>>> {
+    let mut found = Findings::default();
+    Scanner::new(text, &mut found).commands(End::OfText)?;
+    Ok(found.lists)
+}
+
 impl<'a> Scanner<'a> {
     pub(super) fn new(text: &'a [u8], found: &'a mut Findings) -> Self {
         Self { rest: text, found }
@@ -116,49 +124,74 @@ impl<'a> Scanner<'a> {
         Ok(scanned)
     }
 
+    /// Scans `text`, which the shell takes from a part of this scanner's text. `position` converts a position in `text`
+    /// to one in this scanner's text. Both count from the end.
+    pub(super) fn excerpt(
+        &mut self,
+        text: &[u8],
+        position: impl Fn(usize) -> usize,
+        scan: impl FnOnce(&mut Scanner<'_>) -> Scan,
+    ) -> Scan {
+        let earlier_lists = self.found.lists.len();
+        scan(&mut Scanner::new(text, self.found))?;
+
+        for token in self.found.lists[earlier_lists..].iter_mut().flatten() {
+            token.from_end = position(token.from_end);
+        }
+        Ok(())
+    }
+
     /// Scans a list of shell commands, up to the end of the text or the closing parenthesis, as `end` says.
     pub(super) fn commands(&mut self, end: End) -> Scan {
         // `open` is the stack of unclosed `(` and `case`. `documents` has the here-documents that the current line has
         // announced, whose text follows the next newline.
         let mut open = Vec::new();
         let mut documents = Vec::new();
+        let mut tokens = Vec::new();
 
         loop {
-            let words = self.command(&mut open, &mut documents)?;
+            let words = self.command(&mut open, &mut documents, &mut tokens)?;
             self.examine_command(&words, end);
 
             // Consume the operator or newline that has ended the command.
-            match self.next() {
-                None if end == End::OfText => return Ok(()),
+            let from_end = self.rest.len();
+            let kind = match self.next() {
+                None if end == End::OfText => break,
                 None => return Err("a `$(` is not closed"),
                 Some(b'\n') => {
                     for document in documents.drain(..) {
                         self.here_document(&document)?;
                     }
+                    Kind::Operator(b'\n')
                 }
                 Some(b'(') => self.opening_parenthesis(&mut open)?,
-                Some(b')') => match open.last() {
-                    None if end == End::Parenthesis => return Ok(()),
-                    Some(Open::Parenthesis) => drop(open.pop()),
+                Some(b')') if open.is_empty() && end == End::Parenthesis => break,
+                Some(b')') => {
                     // A stray `)`, or the `)` after a pattern of `case`, closes nothing.
-                    None | Some(Open::Case) => {}
-                },
+                    open.pop_if(|open| *open == Open::Parenthesis);
+                    Kind::Operator(b')')
+                }
                 // `;`, `&` and `|` only separate commands.
-                Some(_) => {}
-            }
+                Some(symbol) => Kind::Operator(symbol),
+            };
+            tokens.push(Token { kind, from_end });
         }
+
+        self.found.lists.push(tokens);
+        Ok(())
     }
 
     /// Handles a `(` between commands: scans the arithmetic that it starts, or else adds it to `open`.
-    fn opening_parenthesis(&mut self, open: &mut Vec<Open>) -> Scan {
+    fn opening_parenthesis(&mut self, open: &mut Vec<Open>) -> Scan<Kind> {
         // `((` starts arithmetic, except between `[[` and `]]`.
         let is_arithmetic = !self.found.is_in_test && self.eat("(");
         if is_arithmetic {
             self.double_parentheses()?;
-        } else {
-            open.push(Open::Parenthesis);
+            return Ok(Kind::Arithmetic);
         }
-        Ok(())
+
+        open.push(Open::Parenthesis);
+        Ok(Kind::Operator(b'('))
     }
 
     /// Records what the command `words`, which was just scanned, does with the task's input, and whether it defines a
@@ -186,6 +219,7 @@ impl<'a> Scanner<'a> {
         &mut self,
         open: &mut Vec<Open>,
         documents: &mut Vec<HereDocument>,
+        tokens: &mut Vec<Token>,
     ) -> Scan<Vec<Word>> {
         let mut words = Vec::new();
         loop {
@@ -193,13 +227,17 @@ impl<'a> Scanner<'a> {
             match self.rest {
                 [b'#', ..] => self.comment(),
                 // A process substitution is a word, not a redirection.
-                [b'<' | b'>', b'(', ..] => words.push(self.word()?),
+                [b'<' | b'>', b'(', ..] => words.push(self.word_token(tokens)?),
                 [b'<' | b'>', ..] | [b'0'..=b'9' | b'&', b'<' | b'>', ..] => {
+                    tokens.push(Token {
+                        kind: Kind::Redirection,
+                        from_end: self.rest.len(),
+                    });
                     documents.extend(self.redirection(&words)?);
                 }
                 [] | [b'\n' | b';' | b'&' | b'|' | b'(' | b')', ..] => return Ok(words),
                 _ => {
-                    let word = self.word()?;
+                    let word = self.word_token(tokens)?;
                     // Track `case`, because the `)` after its patterns closes no parenthesis. Only keywords may
                     // come before it.
                     if words.iter().all(usage::is_keyword) {
@@ -213,6 +251,23 @@ impl<'a> Scanner<'a> {
                 }
             }
         }
+    }
+
+    /// Scans a word of a command, and adds it to `tokens`.
+    fn word_token(&mut self, tokens: &mut Vec<Token>) -> Scan<Word> {
+        let start = self.rest;
+        let word = self.word()?;
+
+        let kind = Kind::Word {
+            text: word.text.clone(),
+            is_bare: word.text == start[..start.len() - self.rest.len()],
+            touches_parenthesis: self.rest.starts_with(b"("),
+        };
+        tokens.push(Token {
+            kind,
+            from_end: start.len(),
+        });
+        Ok(word)
     }
 
     fn skip_blanks(&mut self) {
@@ -306,6 +361,7 @@ impl<'a> Scanner<'a> {
 
     /// Scans the lines of `document`, up to and including its delimiter.
     fn here_document(&mut self, document: &HereDocument) -> Scan {
+        let start = self.rest.len();
         let text = self.take_document_text(document);
         if document.is_quoted && text.contains(&MARK) {
             return Err(
@@ -317,7 +373,10 @@ impl<'a> Scanner<'a> {
         // The shell expands the text only if the delimiter has no quotes.
         let mut word = Word::default();
         if !document.is_quoted {
-            Scanner::new(text, self.found).expanded_text(&mut word, Quoting::Text)?;
+            let position = |from_end| start - text.len() + from_end;
+            self.excerpt(text, position, |inner| {
+                inner.expanded_text(&mut word, Quoting::Text)
+            })?;
         }
 
         self.found.has_input_on_stdin |= word.has_input();

@@ -331,7 +331,10 @@ impl<'a> Scanner<'a> {
     /// and then reads the rest as commands.
     fn backquoted(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
         let mut text = Vec::new();
+        // The position of each byte of `text` in the line, and that of the closing backquote.
+        let mut positions = Vec::new();
         loop {
+            positions.push(self.rest.len());
             match (self.next().ok_or("a backquote is not closed")?, self.rest) {
                 (b'`', _) => break,
                 (b'\\', [b'$' | b'`' | b'\\', ..]) => text.extend(self.next()),
@@ -345,7 +348,8 @@ impl<'a> Scanner<'a> {
 
         let uses = self.found.uses;
         self.found.backquotes += 1;
-        Scanner::new(&text, self.found).commands(End::OfText)?;
+        let position = |from_end| positions[text.len() - from_end];
+        self.excerpt(&text, position, |inner| inner.commands(End::OfText))?;
         self.found.backquotes -= 1;
         self.end_substitution(word, uses);
         Ok(())

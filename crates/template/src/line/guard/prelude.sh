@@ -1,0 +1,70 @@
+# shellcheck shell=sh
+# The functions of a guarded script, for bash and sh. See mod.rs.
+_wq_shell=$$
+
+# Keeps `$?` and the options, and lets the guard outlive a failure. The argument becomes `$_`.
+_wq_save() {
+    _wq_code=$? _wq_options=$-
+    set +ex
+}
+
+_wq_restore() {
+    case $_wq_options in *e*) set -e ;; esac
+    case $_wq_options in *x*) set -x ;; esac
+    return "$_wq_code"
+}
+
+# _wq_check CODE NAME ANSWER HEAD: ANSWER is an exit code that is no failure. HEAD is 1 if `head` or the like follows.
+_wq_check() {
+    case $1 in 0 | 141 | "$3") return "$1" ;; esac
+    if [ "$4" = 1 ] && _wq_reader_leaves; then return "$1"; fi
+    # A pipeline that has outlived its script cannot fail it any more.
+    kill -0 $$ 2>/dev/null || return "$1"
+
+    trap '' PIPE VTALRM
+    echo "\`$2\` has failed before a pipe, with exit code $1" >&2
+    _wq_end_script 2>/dev/null
+    return "$1"
+}
+
+# The writing end of a pipe is readable once it has no reader. A reader that awaits the end of its input cannot leave,
+# because the guard still holds the pipe. Only bash can ask without reading.
+_wq_reader_leaves() {
+    [ -n "${BASH_VERSION-}" ] && [ -p /dev/stdout ] || return
+    for _wq_delay in 0.01 0.04 0.15 0.3 0.5 0; do
+        # shellcheck disable=SC3045
+        read -r -t 0 <&1 && return
+        command -p sleep $_wq_delay
+    done
+    return 1
+}
+
+# Ends the script's shell and all its subshells, but not their programs. Without /proc, it ends the process group.
+_wq_end_script() {
+    set +fu
+    IFS=' ' _wq_shells=''
+    for _wq_path in /proc/[0-9]*; do _wq_add_shell "${_wq_path#/proc/}"; done
+
+    # The script's shell comes first, even if it has become another program.
+    case "$_wq_shells " in " $$ "*) ;; *) kill -s VTALRM $$ ;; esac
+    # shellcheck disable=SC2086
+    kill -s VTALRM -- ${_wq_shells:--$$}
+}
+
+# Adds the process $1 if it is a shell of this script. Its parent comes first, or the parent would see it end and go on.
+_wq_add_shell() {
+    case "$_wq_shells " in *" $1 "*) return ;; esac
+    read -r _wq_line <"/proc/$1/stat" || return
+
+    # The words are the process, its state, its parent, its group and its session.
+    # shellcheck disable=SC2086
+    set -- "$1" ${_wq_line##*\) }
+    [ "$5" = $$ ] || return
+
+    read -r _wq_line <"/proc/$1/cmdline"
+    case $_wq_line in *_wq_prelude*)
+        _wq_add_shell "$3"
+        _wq_shells="$_wq_shells $1"
+        ;;
+    esac
+}

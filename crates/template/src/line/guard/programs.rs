@@ -1,0 +1,121 @@
+//! What the words of a command say about its exit code and its pipes.
+
+use super::producers::INTRODUCERS;
+use crate::line::findings::is_name;
+use crate::line::token::{Kind, Token};
+use memchr::memmem;
+
+/// The programs with which a script ends its own processes. A producer that it has killed has not failed.
+const KILLERS: &str = "kill pkill killall jobs";
+
+/// The commands that run their arguments.
+const RUNNERS: &str = "trap eval xargs sudo command builtin exec";
+
+/// Whether a script looks after the exit codes in its pipelines itself, or would notice a guard.
+pub(super) fn minds_own_pipes(text: &[u8], lists: &[Vec<Token>]) -> bool {
+    let mentions = |word: &str| memmem::find(text, word.as_bytes()).is_some();
+    let mut commands = lists.iter().flat_map(|list| commands(list));
+    mentions("pipefail")
+        || mentions("PIPESTATUS")
+        || commands.any(|words| kills_or_traps_errors(&words))
+}
+
+fn kills_or_traps_errors(words: &[&[u8]]) -> bool {
+    let Some((program, arguments)) = words.split_first() else {
+        return false;
+    };
+    let is_killer = |word: &[u8]| is_one_of(word, KILLERS);
+
+    let mut inner_words = arguments
+        .iter()
+        .flat_map(|word| word.split(|byte| !is_name(*byte)));
+    let kills =
+        is_killer(file_name(program)) || is_one_of(program, RUNNERS) && inner_words.any(is_killer);
+    let traps_errors = *program == b"trap"
+        && arguments
+            .iter()
+            .any(|word| word.eq_ignore_ascii_case(b"ERR"));
+    kills || traps_errors
+}
+
+/// Returns the name by which an error refers to the producer `tokens`. It needs no escapes within single quotes.
+pub(super) fn name(tokens: &[Token]) -> String {
+    let program = commands(tokens).find_map(|words| words.first().copied());
+    let is_plain = |byte: &u8| is_name(*byte) || b"+-./[".contains(byte);
+    let program = match program {
+        Some(program) if program.iter().all(is_plain) => String::from_utf8_lossy(program),
+        _ => "COMMAND".into(),
+    };
+
+    match tokens.first() {
+        Some(first) if first.is("{") => format!("{{ {program} ...; }}"),
+        Some(first) if first.is_operator(b'(') => format!("({program} ...)"),
+        _ => program.into_owned(),
+    }
+}
+
+/// Whether exit code 1 may be an answer, such as "no match" or "the files differ".
+pub(super) fn answers_with_1(tokens: &[Token]) -> bool {
+    let is_comparison = |name: &[u8]| {
+        ["diff", "diff3", "cmp"]
+            .iter()
+            .any(|kind| is_relative(name, kind))
+    };
+    let mut names = tokens.iter().filter_map(Token::text).map(file_name);
+    names.any(|name| is_search(name) || is_comparison(name))
+}
+
+/// Whether one of the `readers` leaves as soon as it has its result, so that the rest of its input does not matter.
+pub(super) fn may_leave_early(readers: &[Token]) -> bool {
+    commands(readers).any(|words| {
+        let from_search = words.iter().skip_while(|word| !is_search(file_name(word)));
+        let mut options = from_search.take_while(|word| **word != b"--");
+        words.iter().any(|word| file_name(word) == b"head")
+            || options.any(|word| ends_search_early(word))
+    })
+}
+
+/// Whether `word` is or has grep's option `-q` or `-m`.
+fn ends_search_early(word: &[u8]) -> bool {
+    match word {
+        [b'-', b'-', name @ ..] => {
+            is_one_of(name, "quiet silent") || name.starts_with(b"max-count")
+        }
+        [b'-', letters @ ..] => letters.iter().any(|letter| b"qm".contains(letter)),
+        _ => false,
+    }
+}
+
+fn is_search(name: &[u8]) -> bool {
+    is_relative(name, "grep") || is_one_of(name, "rg ag ack")
+}
+
+/// Whether `name` is the program `kind` or has it as its end, as `zgrep` does. A file such as `a.diff` is no relative.
+fn is_relative(name: &[u8], kind: &str) -> bool {
+    name.ends_with(kind.as_bytes()) && name.iter().all(u8::is_ascii_alphanumeric)
+}
+
+/// Returns the words of each command in `tokens`, from its program on.
+fn commands(tokens: &[Token]) -> impl Iterator<Item = Vec<&[u8]>> {
+    let is_prefix = |token: &&Token| {
+        token.is_one_of(INTRODUCERS)
+            || token.is("{")
+            || token.text().is_none_or(|text| text.contains(&b'='))
+    };
+    let commands = tokens.split(|token| matches!(token.kind, Kind::Operator(_)));
+    commands.map(move |command| {
+        command
+            .iter()
+            .skip_while(is_prefix)
+            .filter_map(Token::text)
+            .collect()
+    })
+}
+
+fn file_name(path: &[u8]) -> &[u8] {
+    path.rsplit(|byte| *byte == b'/').next().unwrap_or_default()
+}
+
+fn is_one_of(word: &[u8], names: &str) -> bool {
+    names.split(' ').any(|name| name.as_bytes() == word)
+}
