@@ -3,6 +3,7 @@
 //!
 //! - `config`, `command`, `lookup`, `shell`, `guards` and `environment` determine what is started;
 //! - `one_shot` starts a process per task, and `persistent` keeps one for many tasks;
+//! - `remaining` waits for the processes of a shell line that was ended;
 //! - `output_file` skips or commits the file of `--output`, and `transfer` does so for files that travel;
 //! - `slot` is the state that both use, and `ready` the queue from which they take their next task;
 //! - `process` spawns, signals and reaps processes, and `forwarding` passes on what they write;
@@ -26,6 +27,7 @@ mod output_file;
 mod persistent;
 mod process;
 mod ready;
+mod remaining;
 mod run_output;
 mod shell;
 pub mod sink;

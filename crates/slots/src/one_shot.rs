@@ -8,12 +8,15 @@ use crate::process::deadline::Deadline;
 use crate::process::session;
 use crate::run_output::RunOutput;
 use crate::slot::{Slot, SlotRequest};
-use crate::{CannotRun, DeliveredTask, ExitStatus, Outcome, guards, output_file, transfer};
+use crate::{
+    CannotRun, DeliveredTask, ExitStatus, Outcome, guards, output_file, remaining, transfer,
+};
 use crossbeam_channel::Receiver;
 use memchr::memmem;
 use rustix::event::PollFlags;
 use rustix::process::test_kill_process_group;
 use std::sync::Arc;
+use std::thread;
 use std::time::{Duration, Instant};
 use wq_base::terms::Term;
 use wq_base::{Fault, Kind};
@@ -194,8 +197,14 @@ fn run(
     // A command that traps TERM may exit with 0 just before the same signal reaches the worker. A brief wait keeps such
     // an exit from counting as a success.
     slot.allow_stop_signal_to_arrive(&child, started.elapsed());
-    let status = child.reap(slot.control());
     let group = child.pid();
+    if command.is_shell_line() {
+        remaining::await_processes(slot, group, || {
+            read_or_pause(&mut child, buffer, &mut capture)
+        });
+    }
+
+    let status = child.reap(slot.control());
     read_late_output(slot, child, buffer, &mut capture);
     let mut run = capture.finish(deadline.timed_out().unwrap_or(status));
     if command.is_shell_line() {
@@ -387,6 +396,15 @@ fn fail_on_unfilled_placeholder(
          literally"
     );
     Err(CannotRun::Ever(Fault::new(Kind::Config, text)))
+}
+
+/// Reads the output of the processes that an exited command has left, or waits briefly if there is none.
+fn read_or_pause(child: &mut Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
+    if capture.make_room().is_err() {
+        thread::sleep(SPAWN_TIME);
+    } else if child.await_late_output(SPAWN_TIME) {
+        read_output(child, buffer, capture);
+    }
 }
 
 /// Reads what the command's background processes write after the command has exited, such as the `tee` of

@@ -15,6 +15,9 @@ mod lists;
 /// Lines for the shell, and lists of commands.
 mod shell;
 
+/// Failures before a pipe, and the processes that a shell line leaves.
+mod pipes;
+
 /// `--halt`, and what the end says about failures.
 mod halting;
 

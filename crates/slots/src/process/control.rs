@@ -32,7 +32,7 @@ struct State {
     task_signal: Option<Signal>,
     /// The last signal with which the worker stopped all commands.
     stop_signal: Option<Signal>,
-    /// Whether the command was signalled to terminate. If so, its remaining processes are killed when `leader` exits.
+    /// Whether the command was signalled to terminate. If so, its remaining processes are killed when `leader` is reaped.
     is_terminating: bool,
 }
 
@@ -90,6 +90,11 @@ impl Control {
     /// Whether the worker is stopping, and has signalled all commands to terminate.
     pub(crate) fn is_stopping(&self) -> bool {
         lock(&self.state).stop_signal.is_some()
+    }
+
+    /// Whether the running command has been signalled to terminate.
+    pub(crate) fn is_terminating(&self) -> bool {
+        lock(&self.state).is_terminating
     }
 
     /// Sends `signal` to all processes of the running command.
@@ -170,10 +175,14 @@ impl Control {
 /// its children, or they would still run during the task's next attempt. A stop signal such as TERM is not a crash,
 /// because the children may have received it too and be saving their work.
 fn has_crashed(leader: Pid) -> bool {
+    terminating_signal(leader).is_some_and(|signal| !ExitStatus::Signal(signal).is_stop())
+}
+
+/// Returns the signal of which the exited but unreaped process `leader` has died, if any.
+pub(crate) fn terminating_signal(leader: Pid) -> Option<i32> {
     let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     let status = waitid(WaitId::Pid(leader), options).ok().flatten();
-    let signal = status.and_then(|status| status.terminating_signal());
-    signal.is_some_and(|signal| !ExitStatus::Signal(signal).is_stop())
+    status.and_then(|status| status.terminating_signal())
 }
 
 /// The handles for signalling the commands of all slots.

@@ -3,6 +3,7 @@
 //! No system call signals a session, and programs such as `timeout` move their children into another process group. So
 //! the members are looked up in `/proc`. Without `/proc`, only the process group of the session's leader is reached.
 
+use memchr::memmem;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -82,6 +83,14 @@ fn is_running(pid: Pid) -> bool {
 /// Returns the processes in the sessions of `leaders`.
 pub(crate) fn members(leaders: &HashSet<Pid>) -> impl Iterator<Item = Pid> {
     all_processes().filter(|pid| leader_of(*pid).is_some_and(|leader| leaders.contains(&leader)))
+}
+
+/// Whether the session of `leader` has a process that has not exited.
+pub(crate) fn has_live_members(leader: Pid) -> bool {
+    members(&[leader].into()).any(|pid| {
+        let stat = fs::read(format!("/proc/{pid}/stat"));
+        stat.is_ok_and(|stat| memmem::find(&stat, b") Z ").is_none())
+    })
 }
 
 /// Finds a process whose stderr is the pipe with this `inode`, and returns the leader of its session.

@@ -1,0 +1,60 @@
+//! Gives the programs of a shell line time to save their work.
+//!
+//! The shell dies at once of TERM, or when a guard ends it. That says nothing about the programs that it has started.
+
+use crate::guards::GUARD_SIGNAL;
+use crate::process::control::terminating_signal;
+use crate::process::session;
+use crate::slot::Slot;
+use rustix::process::{Pid, Signal};
+use std::time::{Duration, Instant};
+
+/// The longest time that one step of the wait counts for. A step takes longer only if the worker was suspended, or was
+/// blocked by a slow reader of its output.
+const MAX_STEP: Duration = Duration::from_millis(250);
+
+/// After how long the user is told about the wait.
+const NOTICE_AFTER: Duration = Duration::from_secs(1);
+
+const WAITING: &str =
+    "a shell line was ended; waiting for the remaining processes, as --kill-after allows";
+
+/// Waits for the processes of the exited but unreaped `shell`, if it was ended early. `step` reads their output and
+/// waits briefly. The processes that are still there afterwards get KILL when the shell is reaped.
+pub(super) fn await_processes(slot: &Slot, shell: Pid, mut step: impl FnMut()) {
+    let control = slot.control();
+
+    // After a guard, the readers of the pipe find the end of their input, and usually exit by themselves.
+    if !control.is_terminating() && terminating_signal(shell) == Some(GUARD_SIGNAL.as_raw()) {
+        wait(slot, shell, || {
+            step();
+            !control.is_terminating()
+        });
+        if !control.is_terminating() {
+            control.signal(Signal::TERM);
+        }
+    }
+
+    if control.is_terminating() {
+        wait(slot, shell, || {
+            step();
+            true
+        });
+    }
+}
+
+/// Calls `step` until the session of `shell` is empty, `--kill-after` has passed, or `step` returns false.
+fn wait(slot: &Slot, shell: Pid, mut step: impl FnMut() -> bool) {
+    let mut waited = Duration::ZERO;
+    while waited < slot.command().kill_after() && session::has_live_members(shell) {
+        let start = Instant::now();
+        if !step() {
+            return;
+        }
+
+        waited += start.elapsed().min(MAX_STEP);
+        if waited >= NOTICE_AFTER {
+            slot.note_once(WAITING);
+        }
+    }
+}
