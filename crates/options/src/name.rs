@@ -8,13 +8,17 @@ use std::ffi::OsStr;
 #[strum(serialize_all = "kebab-case")]
 pub enum Name {
     ArgFile,
+    Backoff,
+    BackoffMax,
     BodyAsCode,
+    CircuitBreaker,
     Cleanup,
     Colsep,
     Concurrency,
     Csv,
     Env,
     ExtraFiles,
+    FatalExit,
     Fields,
     File,
     Force,

@@ -257,10 +257,12 @@ impl TaskCommand {
         self.arguments.terminator_warning(body)
     }
 
-    /// Whether to warn that the command may take the input of `job` for an option. Only `worker run` warns about
-    /// this.
-    pub(super) fn takes_input_as_option(&self, job: &DeliveredTask) -> bool {
-        self.is_for_run && self.arguments.have_value_as_option(input(0, Some(job)))
+    /// Returns the inputs of `job` that the command may take for options. Only `worker run` looks for them.
+    pub(super) fn inputs_like_options(&self, job: &DeliveredTask) -> Vec<Vec<u8>> {
+        if !self.is_for_run {
+            return Vec::new();
+        }
+        self.arguments.inputs_like_options(input(0, Some(job)))
     }
 
     /// Returns text in the command that looks like a placeholder, such as `{1}`, but is passed literally. Such text is

@@ -15,6 +15,9 @@ use crossbeam_channel::Receiver;
 use memchr::memmem;
 use rustix::event::PollFlags;
 use rustix::process::test_kill_process_group;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -55,8 +58,8 @@ const QUOTED_CSV: Term = Term(
     "an input looks like CSV with quotes, which --colsep does not interpret; read the file with `worker run --csv FILE`",
 );
 
-const INPUT_AS_OPTION: &str = "an input begins with a dash, so the command may take it for an option; \
-    options of `worker run` go before the command; for a file name, write `./{}`, or `-- {}` if the command accepts that";
+const FILE_AS_OPTION: &str = "the command would take this file for an option; write `./{}` for `{}`, or `-- {}` if \
+    the command accepts that";
 
 const NEEDS_FIELDS: &str = "is a placeholder only with --fields, so the command gets it as it is; add that option, or \
     `-I {}` if the braces are meant literally";
@@ -120,9 +123,6 @@ fn warn_about_input(slot: &Slot, job: &DeliveredTask) {
     if let Some(warning) = command.surprise(job) {
         slot.warn_always_once(warning);
     }
-    if command.takes_input_as_option(job) {
-        slot.warn_once(INPUT_AS_OPTION);
-    }
 
     // A command without its task in the arguments is judged later, by whether it has read stdin.
     if let Some(Unfilled { placeholder, .. }) = command.unfilled_beside_input(job.task.item())
@@ -172,6 +172,14 @@ fn run(
     read_delay: Duration,
 ) -> Result<RunOutput, CannotRun> {
     let command = slot.command();
+    if command
+        .inputs_like_options(job)
+        .iter()
+        .any(|input| is_file_with_dash(input, paths))
+    {
+        return Ok(ExitStatus::Impossible(FILE_AS_OPTION.to_owned()).into());
+    }
+
     let body = &job.task.body[..];
     let mut capture = slot.capture(job);
     if command.transfer().is_some() {
@@ -225,6 +233,17 @@ fn run(
         check_unread_task(slot, job, &mut run)?;
     }
     Ok(run)
+}
+
+/// Whether `input` begins with a dash, and names a file in the command's directory. Any other such input may be meant
+/// as an option.
+fn is_file_with_dash(input: &[u8], paths: Paths<'_>) -> bool {
+    let directory = paths.directory.unwrap_or(Path::new("."));
+    input.starts_with(b"-")
+        && directory
+            .join(OsStr::from_bytes(input))
+            .symlink_metadata()
+            .is_ok()
 }
 
 /// Handles a command that has read nothing of the body on its stdin. Fails if a mistake in the command is the cause.

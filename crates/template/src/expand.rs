@@ -3,6 +3,7 @@
 
 use crate::line::{Line, quoted_value};
 use crate::parse::{Segment, Syntax};
+use crate::path::WHOLE;
 use crate::values::{Input, Values, columns};
 use std::ffi::{CString, OsString};
 use wq_base::terms::Term;
@@ -105,9 +106,9 @@ impl Arguments {
         Ok(String::from_utf8_lossy(&words.join(&b' ')).into_owned())
     }
 
-    /// Whether the command could mistake a placeholder's value for an option: the value begins with a dash, and starts
-    /// an argument that does not follow `--`.
-    pub fn have_value_as_option(&self, input: Input<'_>) -> bool {
+    /// Returns the inputs that the command could mistake for options: a placeholder's value begins with a dash, and
+    /// starts an argument that does not follow `--`. For a placeholder such as `{.}`, the whole input is returned.
+    pub fn inputs_like_options(&self, input: Input<'_>) -> Vec<Vec<u8>> {
         let leading: Vec<&Segment> = match &self.form {
             Form::Words(words) => {
                 let is_end =
@@ -118,11 +119,26 @@ impl Arguments {
             Form::Line(line) => line.possible_options().collect(),
         };
 
-        Values::new(input, &self.syntax).is_ok_and(|values| {
-            let placeholders = leading.into_iter().filter(|segment| segment.is_body());
-            let mut all = placeholders.flat_map(|segment| values.of(segment).unwrap_or_default());
-            all.any(|value| matches!(value[..], [b'-', _, ..]))
-        })
+        let Ok(values) = Values::new(input, &self.syntax) else {
+            return Vec::new();
+        };
+
+        let mut inputs = Vec::new();
+        for segment in leading.into_iter().filter(|segment| segment.is_body()) {
+            let whole = match segment {
+                Segment::Body(_) => values.of(&Segment::Body(WHOLE)),
+                Segment::Column(column, _) => values.of(&Segment::Column(*column, WHOLE)),
+                _ => values.of(segment),
+            };
+            let pairs = values
+                .of(segment)
+                .unwrap_or_default()
+                .into_iter()
+                .zip(whole.unwrap_or_default());
+            let like_options = pairs.filter(|(value, _)| matches!(value[..], [b'-', _, ..]));
+            inputs.extend(like_options.map(|(_, whole)| whole));
+        }
+        inputs
     }
 
     /// Whether `--colsep` is given and `body` appears to have a quoted CSV field.

@@ -12,16 +12,20 @@ fn example(heading: &str) -> &'static str {
 }
 
 #[test]
-fn a_pipeline_notices_a_damaged_archive_only_with_pipefail() {
+fn a_failure_before_a_pipe_goes_unnoticed_only_where_the_manual_says() {
     let user = User::new();
-    user.bash("seq 9999 | gzip | head -c 1000 > cut.gz")
-        .expect(0);
-    let lines = example("How a failure can go unnoticed");
+    let run = |line: &str| user.bash(&format!("worker run '{line}; : {{}}' ::: a"));
 
-    let ended = user.bash(&lines.replace("worker run", "worker run --retries 0"));
-
-    ended.expect(1).says("1 done").says("1 failed");
-    assert_eq!(user.bash("ls").stdout, "cut.a\ncut.gz\n");
+    run("false | cat").expect(1);
+    for line in [
+        r#"sh -c "false | cat""#,
+        "cat <(false)",
+        "for a in 1; do false; done | cat",
+        "false | cat; : $PIPESTATUS",
+        "false | cat; jobs",
+    ] {
+        run(line).expect(0);
+    }
 }
 
 /// Runs `lines` twice, and returns the payments. The first payment kills its `worker run`.

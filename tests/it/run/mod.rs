@@ -21,6 +21,9 @@ mod pipes;
 /// `--halt`, and what the end says about failures.
 mod halting;
 
+/// When a failed input starts again.
+mod retries;
+
 /// Live output, tags, and Ctrl+Z.
 mod live;
 

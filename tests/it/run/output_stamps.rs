@@ -122,7 +122,7 @@ fn another_command_is_counted_and_force_keeps_the_old_file_until_it_succeeds() {
 #[test]
 fn force_sets_aside_an_output_whose_input_is_gone() {
     let user = User::new();
-    let line = "--output {}.out 'cat {} | sort > {out}; rm -f {}' ::: a";
+    let line = "--output {}.out 'cat {} > {out}; rm -f {}' ::: a";
     user.bash(&format!("echo only > a; {COPY}; rm a")).expect(0);
 
     let forced = user.bash(&format!("worker run --force {line}"));

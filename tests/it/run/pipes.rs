@@ -68,7 +68,7 @@ fn functions_and_lists_of_commands_are_guarded_too() {
 #[test]
 fn an_output_of_half_the_data_gets_no_name() {
     let user = user();
-    user.bash("worker run --retries 0 --output {}.sorted './fail | sort > {out}' ::: data")
+    user.bash("worker run --retries 0 --output {}.sorted './fail {} | sort > {out}' ::: data")
         .expect(1);
     assert!(!user.path("data.sorted").exists());
 }
@@ -144,4 +144,20 @@ fn after_a_guard_other_programs_get_term_and_then_kill() {
     assert!(user.path("saved").exists());
     user.bash("while ps -o stat= -p $(cat pid) | grep -qv Z; do sleep 0.01; done")
         .expect(0);
+}
+
+#[test]
+fn the_example_of_the_manual_keeps_a_damaged_archive() {
+    let page = include_str!("../../../docs/reference/commands.md");
+    let (_, section) = page.split_once("\n### Pipes\n").unwrap();
+    let (_, block) = section.split_once("```sh\n").unwrap();
+    let lines: Vec<&str> = block.lines().take(2).collect();
+
+    let user = User::new();
+    user.bash("seq 9999 | gzip > good.gz; head -c 1000 good.gz > cut.gz")
+        .expect(0);
+
+    user.bash(lines[0]).expect(1).says("1 done, 1 failed");
+    assert_eq!(user.bash("ls *.gz").stdout, "cut.gz\n");
+    assert_eq!(user.bash(lines[1]).expect(0).stdout.trim(), "0");
 }

@@ -100,3 +100,26 @@ fn without_a_command_each_input_is_one() {
         assert_eq!(ended.stdout, "b\n0\n");
     }
 }
+
+#[test]
+fn a_file_that_the_command_would_take_for_an_option_fails() {
+    let user = User::new();
+    user.write("--version", "text\n");
+
+    for command in ["cat", "'cat {} | cat'", "cat {.}"] {
+        let ended = user
+            .bash(&format!("echo --version | worker run {command}"))
+            .expect(1);
+        assert_eq!(ended.stdout, "", "{command}");
+        ended.says("would take this file for an option; write `./{}`");
+    }
+    for command in ["cat --", "cat ./{}", "'cat < {}'"] {
+        let ended = user
+            .bash(&format!("echo --version | worker run {command}"))
+            .expect(0);
+        assert_eq!(ended.stdout, "text\n", "{command}");
+    }
+
+    let flag = user.bash("printf '%s\\n' -n | worker run cat {} ./--version");
+    assert!(flag.expect(0).stdout.contains("1\ttext"));
+}

@@ -2,11 +2,13 @@
 //! and the tasks are in the broker. Only a `transition` changes a stored record.
 //!
 //! A record holds each `word` of the command and of its `options`, the names that the command takes from the `environment`, the `source` of
-//! the list, and the `place` in which the job runs. The command and the options together are the job's `work`.
+//! the list, and the `place` in which the job runs. The command and the options together are the job's `work`,
+//! which decides on `retries`.
 
 pub mod environment;
 mod options;
 pub mod place;
+mod retries;
 pub mod source;
 pub mod transition;
 pub mod word;
@@ -26,10 +28,19 @@ use wq_options::name::{Name, is_internal};
 use wq_options::scope::{Scope, within};
 use wq_queue::task::Batches;
 
+/// The number of the format that this release writes. Each format adds to the one before.
+const FORMAT: u32 = 16;
+
+/// The first format whose jobs do not always retry by default.
+const FORMAT_WITHOUT_RETRIES: u32 = 16;
+
 /// The record of a job. It is stored on disk, so later releases must still be able to read it. It holds no URL, no
 /// input and no value of an environment variable.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Record {
+    /// The format under whose rules the job got its command. Records of release 1.2.0 and earlier lack it, and have 0.
+    #[serde(default, rename = "format")]
+    pub format_number: u32,
     pub name: String,
     /// When the job started or was last resumed with an input list, in milliseconds since 1970.
     pub started_ms: u64,
@@ -227,6 +238,7 @@ impl Record {
         Work {
             command: self.command.iter().map(Word::to_os_string).collect(),
             options: self.options.iter().map(Word::to_option).collect(),
+            keeps_retries: self.format_number < FORMAT_WITHOUT_RETRIES,
         }
     }
 
@@ -353,6 +365,10 @@ impl Record {
     }
 
     pub fn set_work(&mut self, work: Work) {
+        if !work.keeps_retries {
+            self.format_number = FORMAT;
+        }
+
         self.command = work.command.into_iter().map(Word::from).collect();
         let options = work.options.into_iter();
         self.options = options.map(|option| option.word.into()).collect();

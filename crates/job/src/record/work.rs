@@ -16,6 +16,8 @@ use wq_ssh::{Host, HostList, parse_workdir};
 pub struct Work {
     pub command: Vec<OsString>,
     pub options: Vec<GivenOption>,
+    /// Whether retries are on by default, whatever the command and the options are.
+    pub keeps_retries: bool,
 }
 
 impl Work {
@@ -170,6 +172,7 @@ mod tests {
         let work = Work {
             command: Vec::new(),
             options: options.collect(),
+            keeps_retries: false,
         };
         work.local_workdir()
     }

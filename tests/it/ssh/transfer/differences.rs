@@ -72,8 +72,7 @@ fn a_success_that_has_missed_a_file_fails_at_once_with_the_way_out() {
 
 #[test]
 fn a_weaker_sign_of_a_missing_file_fails_nothing() {
-    let script =
-        "touch a config; run --quiet 'echo config not found >&2; cat {} absent | wc -l' ::: a";
+    let script = "touch a config; run --quiet 'echo config not found >&2; { cat {} absent || true; } | wc -l' ::: a";
     shell(&User::new(), script).expect(0);
 }
 

@@ -13,7 +13,7 @@ fn a_host_that_lacks_a_program_fails_no_task() {
     env::new_task(broker, &admin.queue, &["--file", tasks.as_str()]).expect(0);
     let lacking = words(&["sh", "-c", "no-such-program \"$1\"", "sh", "{}"]);
     for options in [&[][..], &["-j", "4"], &["--max-tasks", "1"]] {
-        let options = [options, &["--retries", "0"]].concat();
+        let options = [options, &["--retries", "1"]].concat();
         let ended = worker_with(broker, &admin.queue, &options, &lacking).ended();
         let ended = ended.expect(78).says("no-such-program: not found");
         assert_eq!(ended.bodies("failed"), [""; 0], "{ended}");

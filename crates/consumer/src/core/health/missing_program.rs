@@ -4,7 +4,7 @@
 //! faster than other workers can do them. A persistent command also counts as missing if it keeps exiting while it
 //! loads, for longer than a service needs to start.
 
-use crate::core::messages;
+use crate::core::{FailurePolicy, OnFailure, messages};
 use std::collections::BTreeSet;
 use wq_base::stderr::error_line;
 use wq_base::terms::{A_TASK, TASK};
@@ -18,6 +18,8 @@ const THRESHOLD: usize = 3;
 
 #[derive(Debug, Default)]
 pub(super) struct MissingProgram {
+    /// Whether a task that fails as if a program were missing may run again.
+    requeues: bool,
     /// Whether some attempt has shown that no program is missing, by ending with a status other than 126 or 127.
     is_refuted: bool,
     /// Hashes of the tasks that exited as if a program were missing.
@@ -28,6 +30,14 @@ pub(super) struct MissingProgram {
 }
 
 impl MissingProgram {
+    pub(super) fn new(policy: &FailurePolicy) -> Self {
+        Self {
+            // A script may have done its work before it calls the missing program. But a dropped task would be lost.
+            requeues: policy.repeats_tasks() || policy.on_failure == OnFailure::Drop,
+            ..Self::default()
+        }
+    }
+
     /// Records the outcome of an attempt. Returns whether the attempt should not count, because a program may be
     /// missing on this host.
     pub(super) fn on_outcome(&mut self, task: &Task, outcome: &Outcome, blames_task: bool) -> bool {
@@ -54,9 +64,14 @@ impl MissingProgram {
     fn on_suspicious_exit(&mut self, task: &Task, outcome: &Outcome) -> bool {
         let is_new = self.tasks.insert(messages::hash((task.id(), &task.body)));
         if is_new && self.tasks.len() == THRESHOLD {
+            let fate = if self.requeues {
+                " and are requeued"
+            } else {
+                ", and are not retried"
+            };
             let text = format!(
                 "a program that COMMAND runs is missing on this host: the first {THRESHOLD} {TASK}s \
-                 all failed with {} and are requeued: {}",
+                 all failed with {}{fate}: {}",
                 outcome.status.describe(),
                 escape(&error_line(&outcome.stderr).unwrap_or_default())
             );
@@ -65,7 +80,7 @@ impl MissingProgram {
 
         // The attempt goes uncounted only the first time that this task fails here as if a program were missing. If the
         // task is delivered here again, other workers have had their chance to run it, so the failure counts.
-        is_new
+        is_new && self.requeues
     }
 
     /// Records a persistent command that has exited before reading a task.

@@ -210,6 +210,9 @@ fn own_options(
 fn inherited_work(job: &Job) -> Work {
     let mut work = job.record.work();
 
+    // An added worker retries like the others, even without the job's hosts.
+    work.keeps_retries = work.retries_by_default();
+
     // These options suit only the workers that `worker run` starts itself.
     work.options
         .retain(|option| !is_one_of(option, &[Name::MaxTasks, Name::Metrics]));

@@ -46,7 +46,7 @@ impl BrokerOptions {
 pub struct CallOptions {
     pub worker: WorkerArgs,
     pub run: RunOptions,
-    /// Whether the user has left it to the defaults what happens to a failed input.
+    /// Whether a failed input is retried although the user has not asked for that.
     pub has_default_retries: bool,
 }
 
@@ -105,14 +105,17 @@ impl CallOptions {
         Ok(Self {
             worker,
             run,
-            has_default_retries: !work.has(Name::Retries) && !work.has(Name::OnFailure),
+            has_default_retries: work.retries_by_default()
+                && !work.has(Name::Retries)
+                && !work.has(Name::OnFailure),
         })
     }
 
     /// Sets the options in which a job's workers differ from a plain worker. Fails with a usage error.
     fn with_defaults(mut self, work: &Work) -> Result<Self, String> {
-        // With `--halt`, the user wants to learn of a failure early, so retries are off by default.
-        if self.run.may_halt() && !work.has(Name::Retries) {
+        // With `--halt`, the user wants to learn of a failure early.
+        let retries_by_default = work.retries_by_default() && !self.run.may_halt();
+        if !retries_by_default && !work.has(Name::Retries) {
             self.worker.set_retries(0);
         }
         self.worker.work_for_job();

@@ -88,6 +88,7 @@ pub fn replace_command(work: &mut Work, words: &[OsString]) -> Result<(), String
     work.options
         .retain(|option| !is_one_of(option, &[Name::InternalShell, Name::InternalLists]));
     work.command = words.to_vec();
+    work.keeps_retries = false;
     interpret(work, lists.unwrap_or(1))
 }
 

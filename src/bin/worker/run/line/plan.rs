@@ -136,6 +136,7 @@ fn work_of(request: &RunRequest, command: &[OsString], lists: usize) -> Result<W
     let mut work = Work {
         command: command.to_vec(),
         options: within(&request.given, &Scope::RECORDED),
+        keeps_retries: false,
     };
 
     // Add the worker's options that follow from the list's options: `--csv` implies `--fields` unless another option
