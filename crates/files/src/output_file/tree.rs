@@ -8,6 +8,7 @@ use std::fs::{self, File, FileType, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
+use wq_base::disk;
 
 /// The permissions with which the owner of a directory can empty it or move it.
 const OWNER: u32 = 0o700;
@@ -25,30 +26,13 @@ pub(super) fn sync_all(root: &Path) -> io::Result<()> {
 
 /// Syncs the content of a file, or the entries of a directory, to disk.
 pub(super) fn sync(path: &Path) -> io::Result<()> {
-    let error = match File::open(path).and_then(|file| sync_file(&file)) {
-        Ok(()) => return Ok(()),
-        Err(error) => error,
-    };
-
-    match Errno::from_io_error(&error) {
-        // Some file systems cannot sync a directory.
-        Some(Errno::INVAL | Errno::NOTSUP | Errno::NOSYS) => {}
+    match File::open(path).and_then(|file| disk::sync(&file)) {
         // A file without read permission cannot be opened for syncing, so sync all file systems instead.
-        Some(Errno::ACCESS) => rustix::fs::sync(),
-        _ => return Err(error),
-    }
-    Ok(())
-}
-
-/// Syncs `file`. On macOS the standard library asks for `F_FULLFSYNC`, which network file systems refuse.
-fn sync_file(file: &File) -> io::Result<()> {
-    let Err(error) = file.sync_all() else {
-        return Ok(());
-    };
-
-    match Errno::from_io_error(&error) {
-        Some(Errno::INVAL | Errno::NOTSUP | Errno::NOTTY) => Ok(rustix::fs::fsync(file)?),
-        _ => Err(error),
+        Err(error) if Errno::from_io_error(&error) == Some(Errno::ACCESS) => {
+            rustix::fs::sync();
+            Ok(())
+        }
+        synced => synced,
     }
 }
 
