@@ -354,3 +354,31 @@ fn an_unfinished_input_owns_its_output_only_if_the_file_exists() {
         .says("`a.o` belongs to input 1");
     assert!(user.path("b.o").exists());
 }
+
+#[test]
+fn a_link_that_dangles_under_its_final_name_fails_and_leaves_the_old_output() {
+    let user = User::new();
+    user.write("a", "text\n");
+    let call = |options: &str, line: &str| {
+        user.bash(&format!(
+            "worker run --retries 0 --force --output links/{{}} {options} '{line}' ::: a"
+        ))
+    };
+
+    // This link dangles only under its temporary name.
+    call("", "ln -s ../{} {out}").expect(0);
+
+    for line in [
+        "ln -sr {} {out}",
+        "ln -s {} {out}",
+        "cp {} {out}.real; ln -s $(realpath {out}.real) {out}",
+    ] {
+        call("", line).expect(1).says("leads nowhere");
+        let left = user.bash("ls -A links; readlink links/a");
+        assert_eq!(left.stdout, "a\n../a\n", "{line}");
+    }
+
+    let to_extra_file = "cp {} {out}.real; ln -s {}.real {out}";
+    call("--extra-files keep", to_extra_file).expect(0);
+    assert_eq!(user.bash("cat links/a").stdout, "text\n");
+}

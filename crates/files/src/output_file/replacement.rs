@@ -5,7 +5,7 @@ use super::rules::Fate;
 use super::staging::{self, Staging};
 use super::target::Target;
 use super::warning::Warning;
-use super::{leftovers, new_id, parent, tree};
+use super::{leftovers, new_id, parent, shown, tree};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -63,8 +63,11 @@ impl Replacement<'_> {
     fn move_files(&self, progress: &mut Progress) -> io::Result<()> {
         let output = &self.target.path;
 
-        // An existing output proves that its extra files are complete, so it must be moved away before any of them.
-        let must_leave_first = self.old_output == Fate::SetAside || !self.old_extras.is_empty();
+        // An existing output proves that its extra files are complete, so it must be moved away before any of them. A
+        // link can be checked only under its final name, so the old output must be able to return.
+        let is_link = self.staging.path().is_symlink();
+        let must_leave_first =
+            is_link || self.old_output == Fate::SetAside || !self.old_extras.is_empty();
         if must_leave_first && output.symlink_metadata().is_ok() {
             self.move_away(output, self.old_output, progress)?;
         }
@@ -86,11 +89,31 @@ impl Replacement<'_> {
             tree::sync(parent(output))?;
         }
 
+        let new_output = self.staging.path();
         if output.is_dir() && !tree::is_empty(output) {
-            tree::exchange(self.staging.path(), output)
-        } else {
-            tree::replace(self.staging.path(), output)
+            return tree::exchange(new_output, output);
         }
+        tree::replace(new_output, output)?;
+        progress.moves.push((new_output.to_owned(), output.clone()));
+
+        if is_link { self.check_link() } else { Ok(()) }
+    }
+
+    /// Fails if the new output, a symbolic link under its final name, leads nowhere once the attempt's directory is gone.
+    fn check_link(&self) -> io::Result<()> {
+        let output = &self.target.path;
+        let is_dangling = match output.metadata() {
+            Ok(_) => tree::contains(self.staging.directory(), output),
+            Err(error) => error.kind() != io::ErrorKind::PermissionDenied,
+        };
+        if !is_dangling {
+            return Ok(());
+        }
+
+        Err(io::Error::other(format!(
+            "under that name, its link to `{}` leads nowhere; link to a lasting file by its absolute path",
+            shown(&output.read_link()?)
+        )))
     }
 
     /// Moves an older `file` into a directory that is kept, or into the attempt's directory, which is deleted.
