@@ -215,8 +215,9 @@ fn a_later_call_revokes_the_inputs_whose_files_are_still_missing() {
     let script = r#"[ "$1 $(hostname)" != "2 b" ] && touch "$2""#;
     let call = |options: &str| {
         let options = format!(
-            "run -q {} --resume --retries 0 --output out/{{}} {options}",
-            hosts.queue
+            "run -q {} --resume --retries 0 --workdir {} --output out/{{}} {options}",
+            hosts.queue,
+            hosts.path("work").display()
         );
         let mut command = worker(&hosts, &options);
         command.args(["sh", "-c", script, "sh", "{}", "{out}", ":::", "1", "2"]);
@@ -237,13 +238,31 @@ fn a_later_call_revokes_the_inputs_whose_files_are_still_missing() {
 
 #[test]
 #[ignore = "needs sshd"]
-fn files_that_no_host_shares_count_with_a_warning() {
+fn files_that_no_host_shares_are_not_done() {
+    let Some(hosts) = hosts_with_an_unshared_disk() else {
+        return;
+    };
+    hosts.write("work/go.a", "");
+    hosts.write("work/go.b", "");
+
+    let ended = start_gated_job(&hosts, "-S b").ended().expect(75);
+    ended.says("0 done, 2 left").says("--workdir DIR");
+
+    let resumed = worker(&hosts, &format!("run --resume {} -S a", hosts.queue));
+    env::spawn(resumed).ended().expect(0).says("2 done");
+    assert_eq!(count_outputs(&hosts), 2);
+}
+
+#[test]
+#[ignore = "needs sshd"]
+fn under_workdir_files_that_no_host_shares_count_with_a_warning() {
     let Some(hosts) = hosts_with_an_unshared_disk() else {
         return;
     };
     hosts.write("work/go.b", "");
 
-    let ended = start_gated_job(&hosts, "-S b --quiet").ended().expect(0);
+    let options = format!("-S b --quiet --workdir {}", hosts.path("work").display());
+    let ended = start_gated_job(&hosts, &options).ended().expect(0);
     assert_eq!(
         ended.stderr.matches("not on this machine").count(),
         1,

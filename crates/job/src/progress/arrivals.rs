@@ -1,8 +1,8 @@
 //! Checks that the `--output` files of remote hosts arrive on this machine.
 //!
-//! A host that has not mounted a share makes its files on its own disk. If another host's files do arrive, that is a
-//! mistake: the host's files are *misplaced*, and their inputs are not done. If no host's files arrive, the user may mean
-//! to fetch them later, so they are only reported as missing.
+//! A host that has not mounted a share makes its files on its own disk. That is a mistake: the host's files are
+//! *misplaced*, and their inputs are not done. Only if the job has `--workdir` and no host's files arrive, the user may mean
+//! to fetch them later, so they are merely reported as missing.
 
 use super::added_workers::AddedWorkers;
 use crate::store::Job;
@@ -115,7 +115,7 @@ impl Arrivals {
         }
         self.missing.warn(report);
 
-        if self.has_sharing_host_besides(&file.host) {
+        if self.expects_files_of(&file.host) {
             self.left_out.insert(file.host.clone());
             Arrival::Misplaced
         } else {
@@ -138,7 +138,7 @@ impl Arrivals {
         let mut positions = Vec::new();
 
         for (host, files) in &mut by_host {
-            if !files.done.is_empty() && self.has_sharing_host_besides(host) {
+            if !files.done.is_empty() && self.expects_files_of(host) {
                 // On a slow share, a file may have arrived since the first look.
                 files.done.retain(|_, path| !exists(&self.local_path(path)));
 
@@ -172,6 +172,11 @@ impl Arrivals {
     fn local_path(&self, path: &[u8]) -> PathBuf {
         let directory = self.directory.get_or_init(|| local_directory(&self.job));
         directory.join(OsStr::from_bytes(path))
+    }
+
+    /// Whether the files of `host` must arrive on this machine.
+    fn expects_files_of(&self, host: &str) -> bool {
+        self.job.record.workdir().is_none() || self.has_sharing_host_besides(host)
     }
 
     fn has_sharing_host_besides(&self, host: &str) -> bool {
@@ -214,7 +219,7 @@ impl MissingFiles {
             self.has_warned = true;
             report.warn_always(&format!(
                 "{} has made `{}`, but that file is not on this machine; if its directory should be shared, mount it \
-                 on that host",
+                 on that host; otherwise add --transfer to fetch the outputs, or --workdir DIR to leave them on the hosts",
                 escape(file.host.as_bytes()),
                 escape(&file.path)
             ));

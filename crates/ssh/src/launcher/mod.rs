@@ -418,9 +418,9 @@ impl Launcher<'_> {
 
         self.fates[index] = HostFate::LeftOut;
         self.output.report().warn_always(&format!(
-        "{}: left out, because the files of other hosts arrive here and its files do not; its inputs are requeued",
-        self.hosts[index].label()
-    ));
+            "{}: left out, because its output files do not arrive here; its inputs are requeued",
+            self.hosts[index].label()
+        ));
     }
 
     /// Forwards the pending messages of `worker run`, such as a halt or newly finished inputs, to all hosts. Returns
