@@ -9,17 +9,21 @@ use std::path::Path;
 use wq_base::output::Report;
 use wq_ledger::{Checkpoint, Journal};
 
-/// Does nothing unless the machine has restarted during the latest run of `job`. The caller must hold the job's lock.
+/// Does nothing unless the machine has restarted or a sync has failed during the latest run of `job`, and that run has
+/// not concluded. The caller must hold the job's lock.
 pub fn recover(job: &Job, report: &Report) {
     let checkpoint = Journal::checkpoint_before_restart(job.path());
     let Some(checkpoint) = checkpoint.filter(|_| job.record.lacks_conclusion()) else {
         return;
     };
 
-    let mut text = format!(
-        "the machine has restarted since job {} was cut off, so the inputs of its last seconds run again",
-        job.name
-    );
+    let name = &job.name;
+    let mut text = if checkpoint.follows_failed_sync() {
+        format!("a sync has failed before job {name} was cut off")
+    } else {
+        format!("the machine has restarted since job {name} was cut off")
+    };
+    text += ", so the inputs of its last seconds run again";
     if let Some(path) = &job.record.stdout {
         let path = path.to_path();
         // A file to which this call does not append may have been put to another use.

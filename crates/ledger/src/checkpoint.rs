@@ -2,7 +2,8 @@
 //!
 //! A process that is killed loses nothing that it has written. A machine that loses power loses whatever was not
 //! synced, in any order, so a success may be on the disk without the files that its command wrote. The successes after
-//! the last checkpoint therefore count only until the machine restarts.
+//! the last checkpoint therefore count only until the machine restarts. A failed sync has the same effect as
+//! a power cut, so it removes the boot from the header, and those successes cease to count at once.
 //!
 //! The header has a line `done N N` for each field of [`Checkpoint`]. Earlier releases read such a line as an empty
 //! range of inputs. The lines have a fixed length, and together fit into one sector, which a disk writes atomically.
@@ -26,6 +27,9 @@ pub const HEADER_SIZE: u64 = (FIELDS * LINE_SIZE) as u64;
 
 /// A digest of the kernel's boot ID. Without such an ID, as on macOS, no restart is detected.
 static BOOT: LazyLock<u64> = LazyLock::new(|| number_for(boot_id().unwrap_or_default().as_bytes()));
+
+/// Stands in place of the boot after a failed sync.
+const NO_BOOT: u64 = 0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Checkpoint {
@@ -53,6 +57,14 @@ impl Checkpoint {
         }
     }
 
+    /// Like [`Self::now`], but the successes after `safe_end` do not count, even without a restart.
+    pub(crate) fn after_failed_sync(safe_end: u64) -> Self {
+        Self {
+            boot: NO_BOOT,
+            ..Self::now(safe_end)
+        }
+    }
+
     /// Reads the header of `file`. Releases up to 0.8.0 wrote none.
     pub fn read(file: &File) -> Option<Self> {
         let mut header = [0; FIELDS * LINE_SIZE];
@@ -69,13 +81,18 @@ impl Checkpoint {
         })
     }
 
-    /// Reads the header of `file`, which is in `directory`, if the machine that wrote it has restarted since.
+    /// Reads the header of `file`, which is in `directory`, if the machine that wrote it has restarted since, or if a sync
+    /// has failed.
     pub fn read_after_restart(file: &File, directory: &Path) -> Option<Self> {
         let checkpoint = Self::read(file).filter(|checkpoint| !checkpoint.is_of_this_boot())?;
 
         // On a shared disk, another host name means another machine, which is taken to be still running.
         let is_same_machine = checkpoint.machine == this_machine() || is_on_private_disk(directory);
-        is_same_machine.then_some(checkpoint)
+        (is_same_machine || checkpoint.follows_failed_sync()).then_some(checkpoint)
+    }
+
+    pub fn follows_failed_sync(&self) -> bool {
+        self.boot == NO_BOOT
     }
 
     pub(crate) fn is_of_this_boot(&self) -> bool {

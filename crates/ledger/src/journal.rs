@@ -4,7 +4,8 @@
 use crate::checkpoint::{Checkpoint, HEADER_SIZE};
 use crate::format::Size;
 use crate::reserve::{allocate, disable_copy_on_write};
-use crate::syncer::{ResultFiles, Syncer};
+use crate::results::ResultFiles;
+use crate::syncer::Syncer;
 use crate::{Entry, Ledger, digests, format, legacy};
 use rangemap::RangeSet;
 use rustix::io::Errno;
@@ -14,6 +15,7 @@ use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::NamedTempFile;
+use wq_base::disk;
 use wq_base::number_map::NumberMap;
 use wq_base::outcome::Output;
 
@@ -198,22 +200,31 @@ impl Journal {
             }
         }
 
-        self.syncer.take_error().map_or(Ok(()), Err)
+        self.syncer.check()
     }
 
     /// Waits until the input hashes and all entries are on disk. This is no checkpoint, so it makes no success safe.
     pub fn sync(&self) -> io::Result<()> {
-        if let Ok(digests) = File::open(self.directory.join(digests::FILE)) {
-            digests.sync_data()?;
+        // The files are opened anew, because each open file reports a failure once, and the syncer must learn of it too.
+        for name in [digests::FILE, FILE] {
+            if let Ok(file) = File::open(self.directory.join(name)) {
+                disk::sync(&file)?;
+            }
         }
-        self.file.sync_data()
+        Ok(())
     }
 
-    /// Frees the reserved space, takes the last checkpoint, and compacts the file.
+    /// Returns the size that stdout had before the output of the successes that no checkpoint covers.
+    pub fn safe_stdout_size(&self) -> u64 {
+        self.syncer.safe_stdout_size()
+    }
+
+    /// Frees the reserved space, takes the last checkpoint, and compacts the file. After a
+    /// [`SyncFailure`](crate::SyncFailure), the file has lost the successes since the last checkpoint, unlike `ledger`.
     pub fn close(&mut self, ledger: &Ledger) -> io::Result<()> {
-        self.file.set_len(self.end)?;
+        let freed = self.file.set_len(self.end);
         self.allocated = self.end;
-        self.syncer.finish()?;
+        self.syncer.finish().and(freed)?;
 
         self.compact(ledger, RESERVE);
         Ok(())
@@ -403,7 +414,7 @@ fn replace(
     to.flush()?;
     drop(to);
 
-    new.as_file().sync_data()?;
+    disk::sync(new.as_file())?;
     let file = new.persist(directory.join(FILE))?;
     // The error is ignored, because some file systems cannot sync a directory.
     let _ = File::open(directory).and_then(|directory| directory.sync_all());

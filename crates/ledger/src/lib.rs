@@ -12,8 +12,8 @@
 //! - [`matching`] finds the positions of a list's inputs by their `digests`, and `turns` orders their outputs.
 //! - [`merging`] adds what the other jobs of the same line have done.
 //! - [`mod@format`] encodes the entries, and reads them up to a torn one.
-//! - `journal` is the file, which has a `reserve` for a full disk, and `syncer` writes it to disk in the background. Its
-//!   `checkpoint` says which successes can be trusted after a power cut.
+//! - `journal` is the file, which has a `reserve` for a full disk, and `syncer` writes it to disk in the background,
+//!   after the `results`. Its `checkpoint` says which successes can be trusted after a power cut or a failed sync.
 //! - `legacy` reads the files of release 0.4.0.
 
 mod checkpoint;
@@ -24,13 +24,15 @@ mod legacy;
 pub mod matching;
 pub mod merging;
 mod reserve;
+mod results;
 mod syncer;
 mod turns;
 
 pub use checkpoint::{Checkpoint, HEADER_SIZE};
 pub use digests::{DigestFile, MAX_DIGESTS};
 pub use journal::Journal;
-pub use syncer::{ResultFiles, Syncer};
+pub use results::{ResultFiles, SyncFailure};
+pub use syncer::Syncer;
 
 use std::ops::Range;
 use turns::Turns;

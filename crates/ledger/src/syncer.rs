@@ -1,16 +1,19 @@
 //! Takes the checkpoints of a file of outcomes on a background thread, so that no input waits for the disk.
 //!
 //! A checkpoint syncs what the inputs have written, then the outcomes, and only then moves the header's mark.
+//!
+//! No checkpoint follows a failed sync. The kernel reports such a failure only once, and does not write the data again,
+//! so a second sync would succeed without storing anything.
 
 use crate::checkpoint::Checkpoint;
+use crate::results::{OpenResults, ResultFiles, SyncFailure};
 use crossbeam_channel::{Receiver, Sender, bounded};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use std::{io, thread};
-use wq_base::disk::{await_long_enough_pause, is_busy};
-use wq_base::output::stdout_file;
+use std::{io, mem, thread};
+use wq_base::disk::{self, await_long_enough_pause};
 use wq_base::{lock, spawn};
 
 /// The shortest pause before a checkpoint. A shorter job needs only its last checkpoint.
@@ -18,14 +21,6 @@ const MIN_PAUSE: Duration = Duration::from_secs(2);
 
 /// The pause after a checkpoint is this many times as long as that checkpoint, so that a busy disk is synced rarely.
 const PAUSE_FACTOR: u32 = 10;
-
-/// What must be on the disk, besides stdout, before a success can be trusted after a power cut.
-#[derive(Default)]
-pub struct ResultFiles {
-    /// A directory on the file system to which the commands write. `None` if their files are synced one by one.
-    pub file_system: Option<PathBuf>,
-    pub files: Vec<PathBuf>,
-}
 
 /// The state of the file of outcomes.
 struct Log {
@@ -35,10 +30,15 @@ struct Log {
     safe_end: u64,
     /// The size of stdout at the last entry, when no output was being written.
     stdout_size: u64,
+    /// The size of stdout at the last entry before `safe_end`, or at the start if that is later.
+    safe_stdout_size: u64,
+    failure: Option<SyncFailure>,
 }
 
 struct Shared {
-    results: ResultFiles,
+    /// The directory of the file of outcomes.
+    directory: PathBuf,
+    results: OpenResults,
     log: Mutex<Log>,
     /// Is locked while a checkpoint is being taken.
     syncing: Mutex<()>,
@@ -47,7 +47,6 @@ struct Shared {
 pub struct Syncer {
     shared: Arc<Shared>,
     requests: Sender<()>,
-    errors: Receiver<io::Error>,
 }
 
 impl Syncer {
@@ -64,25 +63,22 @@ impl Syncer {
             end,
             safe_end,
             stdout_size: stdout_size(),
+            safe_stdout_size: stdout_size(),
+            failure: None,
         });
         let shared = Arc::new(Shared {
-            results,
+            directory: directory.to_owned(),
+            results: OpenResults::open(results),
             log,
             syncing: Mutex::default(),
         });
         let (requests, pending) = bounded(1);
-        let (report, errors) = bounded(1);
 
-        let directory = File::open(directory).ok();
         let of_thread = Arc::clone(&shared);
-        let serve = move || of_thread.serve(directory, &pending, &report);
+        let serve = move || of_thread.serve(&pending);
         spawn("checkpoints", serve).map_err(io::Error::other)?;
 
-        Ok(Self {
-            shared,
-            requests,
-            errors,
-        })
+        Ok(Self { shared, requests })
     }
 
     /// Asks for a checkpoint that covers the entries before `end`, without waiting for it.
@@ -100,6 +96,7 @@ impl Syncer {
         log.file = file;
         log.safe_end = safe_end;
         log.end = end;
+        log.disown_unsynced();
     }
 
     pub fn safe_end(&self) -> u64 {
@@ -110,122 +107,133 @@ impl Syncer {
         self.shared.syncing.try_lock().is_err()
     }
 
-    pub(crate) fn take_error(&self) -> Option<io::Error> {
-        self.errors.try_recv().ok()
+    /// Returns the size that stdout had before the output of the successes that no checkpoint covers.
+    pub(crate) fn safe_stdout_size(&self) -> u64 {
+        lock(&self.shared.log).safe_stdout_size
     }
 
-    /// Takes the last checkpoint, after any that is under way. A busy machine's kernel is left to sync the file system. The
-    /// checkpoint covers every entry even so, because an input of a call that has ended must not run again after an
-    /// ordinary reboot.
+    /// Fails with a [`SyncFailure`] if any sync has failed. The successes since the last checkpoint then no longer count.
+    pub fn check(&self) -> io::Result<()> {
+        let failure = lock(&self.shared.log).failure.clone();
+        failure.map_or(Ok(()), |failure| Err(io::Error::other(failure)))
+    }
+
+    /// Takes the last checkpoint, after any that is under way. Fails like [`Self::check`].
     pub fn finish(&self) -> io::Result<()> {
-        let _syncing = lock(&self.shared.syncing);
-        let Some((file, checkpoint)) = self.shared.due() else {
-            return Ok(());
-        };
+        self.shared.take_checkpoint();
+        self.check()
+    }
 
-        let results = &self.shared.results;
-        if !is_busy() {
-            let _ = results.sync_file_system();
-        }
-        results.sync_files();
-
-        self.shared.commit(&file, checkpoint)
+    /// Syncs the file of outcomes without taking a checkpoint. Fails like [`Self::check`].
+    pub fn sync_entries(&self) -> io::Result<()> {
+        self.shared.sync_entries();
+        self.check()
     }
 }
 
 impl Shared {
     /// The thread's loop. Ends when the sender of `requests` is dropped.
-    fn serve(
-        &self,
-        mut directory: Option<File>,
-        requests: &Receiver<()>,
-        errors: &Sender<io::Error>,
-    ) {
+    fn serve(&self, requests: &Receiver<()>) {
         let mut paused_at = Instant::now();
         let mut pause = MIN_PAUSE;
+        let mut is_first = true;
+
         while requests.recv().is_ok() {
             // The header, and the file's name, show a later call that a power cut has interrupted this call.
-            if let Some(directory) = directory.take() {
-                let file = Arc::clone(&lock(&self.log).file);
-                let _ = file.sync_data().and_then(|()| directory.sync_all());
+            if mem::take(&mut is_first) {
+                self.sync_entries();
+                let _ = File::open(&self.directory).and_then(|directory| directory.sync_all());
             }
 
             thread::sleep(pause.saturating_sub(paused_at.elapsed()));
-            if self.results.file_system.is_some() {
+            if self.results.has_file_system() {
                 await_long_enough_pause(paused_at);
             }
 
             let started = Instant::now();
-            if let Err(error) = self.take_checkpoint() {
-                let _ = errors.try_send(error);
-            }
+            self.take_checkpoint();
 
             paused_at = Instant::now();
             pause = MIN_PAUSE.max(PAUSE_FACTOR * started.elapsed());
         }
     }
 
-    fn take_checkpoint(&self) -> io::Result<()> {
+    fn sync_entries(&self) {
         let _syncing = lock(&self.syncing);
+        let file = Arc::clone(&lock(&self.log).file);
+        if let Err(error) = disk::sync(&file) {
+            self.fail(SyncFailure::of(&self.directory, &error));
+        }
+    }
+
+    fn take_checkpoint(&self) {
+        let _syncing = lock(&self.syncing);
+        if let Err(failure) = self.try_checkpoint() {
+            self.fail(failure);
+        }
+    }
+
+    fn try_checkpoint(&self) -> Result<(), SyncFailure> {
         let Some((file, mut checkpoint)) = self.due() else {
             return Ok(());
         };
+        let safe_stdout_size = checkpoint.stdout_size;
 
-        // Another program's file can make this sync fail, so a failure only puts the checkpoint off.
-        if self.results.sync_file_system().is_err() {
-            return Ok(());
-        }
-
+        // The error of a single file says more than that of its file system, so it takes precedence.
+        let of_file_system = self.results.sync_file_system();
         checkpoint.stdout_size = lock(&self.log).stdout_size;
-        self.results.sync_files();
-        self.commit(&file, checkpoint)
+        self.results.sync_files().and(of_file_system)?;
+
+        self.commit(&file, checkpoint, safe_stdout_size)
+            .map_err(|error| SyncFailure::of(&self.directory, &error))
     }
 
-    /// Returns the file of outcomes, and the checkpoint that covers it, unless its header covers it already.
+    /// Returns the file of outcomes and the checkpoint that covers it, if a checkpoint is needed and possible.
     fn due(&self) -> Option<(Arc<File>, Checkpoint)> {
         let log = lock(&self.log);
-        if log.safe_end >= log.end {
+        if log.safe_end >= log.end || log.failure.is_some() {
             return None;
         }
-        Some((Arc::clone(&log.file), Checkpoint::now(log.end)))
+
+        let mut checkpoint = Checkpoint::now(log.end);
+        checkpoint.stdout_size = log.stdout_size;
+        Some((Arc::clone(&log.file), checkpoint))
     }
 
     /// Stores `checkpoint` in the header of `file`, after the entries that it covers.
-    fn commit(&self, file: &Arc<File>, checkpoint: Checkpoint) -> io::Result<()> {
-        file.sync_data()?;
+    fn commit(
+        &self,
+        file: &Arc<File>,
+        checkpoint: Checkpoint,
+        safe_stdout_size: u64,
+    ) -> io::Result<()> {
+        disk::sync(file)?;
 
-        // The file may have been replaced meanwhile, or have got its last checkpoint.
+        // The file may have been replaced meanwhile.
         let mut log = lock(&self.log);
         if Arc::ptr_eq(file, &log.file) && log.safe_end < checkpoint.safe_end {
             checkpoint.write(file)?;
             log.safe_end = checkpoint.safe_end;
+            log.safe_stdout_size = safe_stdout_size;
         }
         drop(log);
 
-        file.sync_data()
+        disk::sync(file)
+    }
+
+    fn fail(&self, failure: SyncFailure) {
+        let log = &mut *lock(&self.log);
+        log.failure.get_or_insert(failure);
+        log.disown_unsynced();
     }
 }
 
-impl ResultFiles {
-    /// Does nothing if only the remote hosts have the directory, or on a system without `syncfs`.
-    fn sync_file_system(&self) -> io::Result<()> {
-        match &self.file_system {
-            #[cfg(target_os = "linux")]
-            Some(directory) if directory.is_dir() => {
-                Ok(rustix::fs::syncfs(File::open(directory)?)?)
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// Errors are ignored, because the next write to such a file reports them.
-    fn sync_files(&self) {
-        // Opening a named pipe would block.
-        let paths = self.files.iter().filter(|path| path.is_file());
-        let files = paths.filter_map(|path| File::open(path).ok());
-
-        for file in files.chain(stdout_file()) {
-            let _ = file.sync_data();
+impl Log {
+    /// After a failed sync, marks the header so that no reader counts the successes after the last checkpoint. The mark
+    /// needs no sync, because a restart has the same effect.
+    fn disown_unsynced(&self) {
+        if self.failure.is_some() {
+            let _ = Checkpoint::after_failed_sync(self.safe_end).write(&self.file);
         }
     }
 }

@@ -30,6 +30,9 @@ mod ledger;
 /// Full disks of ext4, XFS and btrfs, and unmounting.
 mod file_systems;
 
+/// What is done after a sync has failed.
+mod failed_sync;
+
 /// What a run does while its disk is full.
 mod full_disk;
 

@@ -1,4 +1,4 @@
-//! Tells whether a sync of a whole file system may have much to write.
+//! Puts a sync of a whole file system off while it may have much to write.
 //!
 //! Such a sync also writes the data of all other programs, and every small write on that disk may wait behind it. Linux
 //! gives no figure for a single file system, so the figures here are those of the whole machine.
@@ -11,17 +11,10 @@ use std::time::{Duration, Instant};
 /// The longest pause between two syncs on a busy machine.
 const MAX_BUSY_PAUSE: Duration = Duration::from_secs(300);
 
-/// A machine with this many unsynced bytes counts as busy. A disk needs about half a second to write them.
-const BUSY_BYTES: u64 = 100_000_000;
-
 /// How many bytes a sync may write for each second of the pause before it. That takes a twentieth of a disk's time.
 const BYTES_PER_SECOND: u64 = 10_000_000;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-
-pub fn is_busy() -> bool {
-    unsynced_bytes(Path::new("/")) >= BUSY_BYTES
-}
 
 /// Waits until the pause that began at `paused_at` is long enough for what a sync would write.
 pub fn await_long_enough_pause(paused_at: Instant) {

@@ -1,15 +1,15 @@
-//! Describes the disk on which a directory lies, tells whether it is `busy`, waits for `room` on a full disk, and can
-//! `sync` a file.
+//! Describes the disk on which a directory lies, spares it while it is `busy`, waits for `room` on a full disk, and
+//! can `sync` a file.
 
 mod busy;
 mod room;
 mod sync;
 
-pub use busy::{await_long_enough_pause, is_busy};
+pub use busy::await_long_enough_pause;
 pub use room::{
     NoRoom, RoomWait, has_room, is_full, is_room_awaited, may_have_cut_output, mentions_full_disk,
 };
-pub use sync::sync;
+pub use sync::{note_if_slow, sync};
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;

@@ -261,9 +261,10 @@ impl Membership {
         self.syncer.on_append(self.end);
 
         if self.is_remote {
-            self.successes.sync_data()?;
+            self.syncer.sync_entries()
+        } else {
+            self.syncer.check()
         }
-        Ok(())
     }
 
     /// Takes the last checkpoint.

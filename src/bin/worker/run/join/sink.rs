@@ -8,6 +8,7 @@ use crate::run::reporting::tally::Tally;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::cell::RefCell;
 use std::ops::Range;
+use wq_base::disk::note_if_slow;
 use wq_base::output::{Report, Verbosity, stdout_fault};
 use wq_base::{Fault, InterruptHandle, Kind, WhenInterrupted, interrupt_handle};
 use wq_files::transfer::InputCheck;
@@ -62,7 +63,7 @@ impl Results {
 
     /// Prints this worker's totals, and returns whether any input has failed on it. Fails if a write has failed.
     pub fn finish(mut self, job: &Job, report: &Report) -> Result<bool, Fault> {
-        if let Err(error) = self.membership.finish() {
+        if let Err(error) = note_if_slow(report, || self.membership.finish()) {
             self.fault.get_or_insert(job.cannot_write(&error));
         }
 

@@ -3,10 +3,14 @@
 use rustix::event::PollFlags;
 use std::fs::File;
 use std::io::{self, Read, Seek as _, SeekFrom, Write};
+use std::sync::atomic::{AtomicU64, Ordering};
 use wq_base::open_line;
 use wq_base::output::{Report, SpillBuffer, stdout_file};
 use wq_base::stdio::{self, Blocking};
 use wq_ledger::format::Size;
+
+/// The total size in bytes of the outputs that this process has printed.
+static PRINTED: AtomicU64 = AtomicU64::new(0);
 
 /// An unbuffered stdout. With a buffer, bytes of an output whose write has failed could still appear later.
 struct Stdout {
@@ -44,12 +48,27 @@ pub fn print(
         report.on_stdout(|_| write(&mut stdout))
     };
 
-    if result.is_err()
-        && let Some(file) = stdout_file()
-    {
+    if result.is_ok() {
+        PRINTED.fetch_add(stdout.written, Ordering::Relaxed);
+    } else if let Some(file) = stdout_file() {
         let _ = take_back(file, stdout.written);
     }
     result
+}
+
+/// Returns the size of stdout if it is a regular file.
+pub fn size() -> Option<u64> {
+    Some(stdout_file()?.metadata().ok()?.len())
+}
+
+/// Cuts stdout back to `kept_size`, unless anything but outputs has been written to it since it had its `initial_size`.
+pub fn take_back_since(initial_size: u64, kept_size: u64) {
+    let expected_size = initial_size + PRINTED.load(Ordering::Relaxed);
+    if let Some(file) = stdout_file()
+        && size() == Some(expected_size)
+    {
+        let _ = take_back(file, expected_size.saturating_sub(kept_size));
+    }
 }
 
 /// Prints a command's stderr. Write errors are ignored, because there is nowhere to report them.
@@ -91,8 +110,7 @@ pub fn print_held_stderr(report: &Report, output: &mut impl Read, size: Size) {
     let _ = print_held(report, output, Size { total, ..size });
 }
 
-/// Removes the `written` bytes of a partial output from the end of `file`, so that `--resume >> FILE` can complete the
-/// file.
+/// Removes the last `written` bytes from the end of `file`, so that `--resume >> FILE` can complete the file.
 fn take_back(mut file: File, written: u64) -> io::Result<()> {
     let end = file.stream_position()?;
     let Some(start) = end.checked_sub(written) else {

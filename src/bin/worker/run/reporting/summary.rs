@@ -43,6 +43,10 @@ pub struct Observed {
     /// The number of failed inputs of which this run has printed some stdout.
     pub partial_outputs: u64,
     pub missing: MissingFiles,
+    /// The number of inputs that are not done because a sync has failed.
+    pub unsynced: u64,
+    /// Whether stdout is a file that still has output of those inputs.
+    pub has_unsynced_output: bool,
 }
 
 pub struct Summary<'a> {
@@ -319,7 +323,7 @@ impl Summary<'_> {
 
     /// Returns the number of inputs whose success this run has revoked.
     fn revoked(&self) -> u64 {
-        self.failures.suspects() + self.observed.missing.revoked()
+        self.failures.suspects() + self.observed.missing.revoked() + self.observed.unsynced
     }
 
     /// Whether inputs are gone that were neither cancelled, nor dropped, nor revoked.
@@ -358,6 +362,9 @@ impl Summary<'_> {
         if let count @ 1.. = self.observed.partial_outputs {
             let inputs = counted(count, "failed input");
             lines.push(format!("stdout holds partial output of {inputs}"));
+        }
+        if self.observed.has_unsynced_output {
+            lines.push("stdout holds output of inputs that will run again".to_owned());
         }
         if self.has_unrecorded_losses() {
             lines.push(GONE_CAUSE.to_owned());
@@ -455,6 +462,7 @@ impl Summary<'_> {
             (figures.dead, "failed"),
             (self.failures.suspects(), "with a suspect reply"),
             (self.observed.missing.revoked(), "without an output here"),
+            (self.observed.unsynced, "not safely on the disk"),
             (gone, "cancelled, dropped, or gone without a record"),
             (left, "left"),
             (figures.unlisted, "no longer listed"),

@@ -47,9 +47,12 @@ impl Conclusion<'_> {
         self.sink.revoke_misplaced();
         // Take these totals before `figures` adds the outcomes of other workers.
         let own_totals = self.sink.totals();
-        let figures = self.figures(&stop, report);
+        let mut figures = self.figures(&stop, report);
 
         let of_sink = self.sink.close();
+        if let Ok(figures) = &mut figures {
+            figures.revoke(self.sink.unsynced());
+        }
         let facts = self.gather_facts(origin, stop, figures, of_sink);
 
         let disposal = self.carry_out(ending::plan(&facts), report);

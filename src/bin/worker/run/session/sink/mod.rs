@@ -13,7 +13,7 @@ use super::review::Review;
 use crate::run::line::call::CallOptions;
 use crate::run::reporting::failures::Failures;
 use crate::run::reporting::joblog::JobLog;
-use std::time::{Duration, Instant};
+use crate::run::reporting::stdout;
 use wq_job::input_check::input_check;
 use wq_job::progress::arrivals::{Arrival, Arrivals};
 use wq_job::progress::made_files::MadeFiles;
@@ -21,7 +21,7 @@ use wq_job::progress::other_workers::{Others, Successes};
 use wq_job::progress::restarts::Restarts;
 use wq_job::store::Job;
 use wq_ledger::matching::Removed;
-use wq_ledger::{Entry, Journal, Ledger, Totals};
+use wq_ledger::{Entry, Journal, Ledger, SyncFailure, Totals};
 
 use crate::run::reporting::summary::{Earlier, Observed};
 use crossbeam_channel::{Receiver, Sender, unbounded};
@@ -29,17 +29,15 @@ use full_disk::Room;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use wq_base::disk::note_if_slow;
 use wq_base::output::{Report, Verbosity};
-use wq_base::{Fault, Kind, WhenInterrupted, interrupt_handle, lock, sleep_until, spawn};
+use wq_base::{Fault, Kind, WhenInterrupted, interrupt_handle, lock};
 use wq_files::transfer::InputCheck;
 use wq_sender::ListRecord;
 use wq_slots::sink::{
     Ending, HaltAction, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt,
     TaskOutcome, Waker, WantedFiles,
 };
-
-/// How long the last sync of a run may take before the user is told of it.
-const SLOW_SYNC: Duration = Duration::from_secs(3);
 
 /// Receives the task outcomes of a running job, prints their output, and stores them in the job's ledger file. The
 /// thread that sends the inputs has a clone.
@@ -76,6 +74,8 @@ struct State {
     carried: BTreeMap<u64, String>,
     /// Whether this run has begun to write task output to stdout.
     has_printed: bool,
+    /// The size of stdout before this run, if it is a regular file.
+    initial_stdout_size: Option<u64>,
     report: Report,
     signal: WhenInterrupted,
     room: Room,
@@ -185,6 +185,7 @@ impl LedgerSink {
             later: None,
             carried: carry_over::by_position(job),
             has_printed: false,
+            initial_stdout_size: stdout::size(),
             warns_about_overwriting: false,
             unannounced_retries: None,
         };
@@ -379,18 +380,19 @@ impl LedgerSink {
         let state = &mut *self.state();
         state.print_remaining_errors();
 
-        let (_until_closed, when_closed) = interrupt_handle();
-        let report = state.report.for_thread(Verbosity::Normal);
-        let _ = spawn("slow sync", move || {
-            if sleep_until(Instant::now() + SLOW_SYNC, &when_closed).is_ok() {
-                report.note("waiting until the results are on the disk");
+        let closed = note_if_slow(&state.report, || state.journal.close(&state.ledger));
+        if let Err(error) = closed {
+            if let Some(failure) = SyncFailure::behind(&error) {
+                state.forget_unsynced(failure);
             }
-        });
-
-        if let Err(error) = state.journal.close(&state.ledger) {
             state.fault.get_or_insert(state.job.cannot_write(&error));
         }
         state.fault.take()
+    }
+
+    /// Returns the number of successes that [`Self::close`] has revoked, because a sync has failed.
+    pub fn unsynced(&self) -> u64 {
+        self.state().observed.unsynced
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

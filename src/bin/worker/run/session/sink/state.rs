@@ -10,7 +10,7 @@ use wq_base::{Fault, Kind, sleep_until};
 use wq_job::destination;
 use wq_job::progress::arrivals::Arrival;
 use wq_ledger::matching::Removed;
-use wq_ledger::{Entry, Step};
+use wq_ledger::{Entry, Step, SyncFailure, Totals};
 use wq_slots::sink::{Ending, Failure, HaltAction, Notice, Output, TaskOutcome};
 
 /// How long to wait for a signal after a pipe to or from this process has closed, to learn whether Ctrl+C was the
@@ -274,6 +274,25 @@ impl State {
         }
         self.arrivals.forget_settled();
         self.print_due()
+    }
+
+    /// Drops the successes that the journal has lost through the `failure`, and their output if stdout has failed.
+    pub(super) fn forget_unsynced(&mut self, failure: &SyncFailure) {
+        let successes = |totals: Totals| totals.inputs.done + totals.added.done;
+        if let Ok(stored) = self.job.read_ledger() {
+            let lost = successes(self.ledger.totals()).saturating_sub(successes(stored.totals()));
+            self.observed.unsynced = lost;
+            self.ledger = stored;
+        }
+
+        // Intact output stays, because a second run of its command may be unable to print it again.
+        let safe_size = self.journal.safe_stdout_size();
+        if let Some(initial_size) = self.initial_stdout_size
+            && failure.is_of_stdout()
+        {
+            stdout::take_back_since(initial_size, safe_size);
+        }
+        self.observed.has_unsynced_output = stdout::size().is_some_and(|size| size > safe_size);
     }
 
     fn revoke(&mut self, position: u64) -> io::Result<()> {
