@@ -50,11 +50,12 @@ impl Broker {
     /// Returns a `worker run --resume` command line that repeats the command and the input list of `job`. Returns
     /// `None` if the job has not stored the hashes of its inputs, which are needed to match the list against the job.
     pub fn whole_line(&self, job: &Job) -> Option<String> {
-        whole_line(
-            job,
-            &self.access_options,
-            &destination::latest_redirection(job),
-        )
+        self.whole_line_with(job, &destination::latest_redirection(job))
+    }
+
+    /// Like [`Self::whole_line`], but the line ends in `redirection`.
+    pub fn whole_line_with(&self, job: &Job, redirection: &str) -> Option<String> {
+        whole_line(job, &self.access_options, redirection)
     }
 
     /// Returns the command line that continues `job` and appends to the job's recorded output file. If `needs_list` is

@@ -286,6 +286,12 @@ fn is_empty(metadata: io::Result<fs::Metadata>) -> bool {
     metadata.is_ok_and(|metadata| metadata.len() == 0)
 }
 
+/// Whether stdout is a regular file that collects the results of several calls: it is opened for appending, and is not
+/// the log.
+pub fn is_stdout_collected() -> bool {
+    stdout_file().is_some() && is_stdout_appended() && !is_stdout_in_log()
+}
+
 fn is_stdout_appended() -> bool {
     fcntl_getfl(io::stdout()).is_ok_and(|flags| flags.contains(OFlags::APPEND))
 }

@@ -104,7 +104,7 @@ fn a_job_that_has_stopped_says_why_and_how_it_goes_on() {
 #[test]
 fn later_commands_know_where_the_output_went() {
     let user = User::new();
-    user.bash("worker run -j 1 --halt 1 'echo {}; test {} = a' ::: a b c > out")
+    user.bash("worker run -j 1 --halt 1 'test {} = a && echo {}' ::: a b c > out")
         .expect(1);
     let line = format!("  worker run --resume {} >> out\n", user.latest_name());
     user.worker("status --job last")

@@ -305,3 +305,42 @@ fn the_summary_says_that_stdout_holds_partial_output() {
         env::spawn(command).ended().expect(1).says(remark);
     }
 }
+
+#[test]
+fn a_file_that_resume_appends_to_gets_each_output_once() {
+    // `a` ends last, so that `-k` holds the failed output back.
+    let line = "'case {} in a) until [ -e b ]; do sleep 0.02; done ;; b) echo half; touch b; test -e fixed || exit 3 ;; esac; echo {}' ::: a b";
+
+    for options in ["", "-k"] {
+        let user = User::new();
+        let first = format!("worker run --resume -j 2 --retries 0 {options} {line} >> out");
+        for call in [&first, &first, "worker run --resume >> out"] {
+            let ended = user.bash(call).expect(1).says("half\n").says(" >> out\n");
+            ended.says("the stdout of 1 failed input went to stderr");
+        }
+
+        user.write("fixed", "");
+        let ended = user.bash(&format!("{first} && cat out")).expect(0);
+        assert_eq!(ended.stdout, "a\nhalf\nb\n", "{options}");
+    }
+}
+
+#[test]
+fn elsewhere_a_failed_input_prints_to_stdout_and_nothing_advises_appending() {
+    for (options, redirection) in [
+        ("", "> out"),
+        ("--quiet", ">> out"),
+        ("--resume", "| cat > out"),
+        ("--resume --line-buffer", ">> out"),
+    ] {
+        let user = User::new();
+        let ended = user.bash(&format!(
+            "worker run --retries 0 {options} grep -c x ::: /dev/null {redirection}
+            worker status --job last > /dev/null; cat out"
+        ));
+
+        assert_eq!(ended.stdout, "0\n", "{ended}");
+        assert!(!ended.stderr.contains(">>"), "{ended}");
+        ended.says("worker run --resume ");
+    }
+}

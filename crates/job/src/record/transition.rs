@@ -26,6 +26,8 @@ pub enum Transition {
     Started {
         stdout: Option<Word>,
     },
+    /// The file of stdout has got output of inputs that will run again, so a later run should not append to it.
+    StdoutAbandoned,
     /// The whole list has been sent. The value is the number of inputs that the job now has.
     ListSent(u64),
     /// `--resume COMMAND` gives the job a new input list, which is still to be sent. The value is a job record built
@@ -99,6 +101,7 @@ impl Record {
                 self.stop_reason = Some(NO_CONCLUSION.to_owned());
                 self.stdout = stdout;
             }
+            Transition::StdoutAbandoned => self.stdout = None,
             Transition::ListSent(inputs) => self.sent = Some(inputs),
             Transition::ListReplaced(line) => {
                 self.replace_with_line(*line);

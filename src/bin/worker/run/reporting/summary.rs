@@ -15,7 +15,7 @@ use wq_job::store::Job;
 use wq_ledger::{Counts, Totals};
 
 use std::time::Duration;
-use wq_base::output::{Fields, Report, Verbosity};
+use wq_base::output::{Fields, Report, Verbosity, stdout_file};
 use wq_base::{ExitCode, Fault, Kind, counted, quoted};
 
 /// The minimum duration of a finished job for which the summary suggests `worker history`, to show where the time went.
@@ -23,6 +23,9 @@ const LONG_JOB: Duration = Duration::from_secs(10);
 
 const GONE_CAUSE: &str = "unless you have removed the inputs that are gone, the broker may limit the length of its queues, \
     as hosted plans do";
+
+const NEW_FILE_ADVICE: &str =
+    "send its output to a new file, because the present file already has output of those inputs";
 
 /// What had already succeeded when `--resume COMMAND` gave a job a new input list.
 #[derive(Clone, Copy)]
@@ -42,11 +45,20 @@ pub struct Observed {
     pub restarted: Option<Restarted>,
     /// The number of failed inputs of which this run has printed some stdout.
     pub partial_outputs: u64,
+    /// The number of failed inputs whose stdout this run has printed to stderr.
+    pub diverted_outputs: u64,
     pub missing: MissingFiles,
     /// The number of inputs that are not done because a sync has failed.
     pub unsynced: u64,
     /// Whether stdout is a file that still has output of those inputs.
     pub has_unsynced_output: bool,
+}
+
+impl Observed {
+    /// Whether stdout is a file with output of inputs that will run again, so that appending would repeat that output.
+    pub fn has_spoiled_stdout(&self) -> bool {
+        stdout_file().is_some() && (self.partial_outputs > 0 || self.has_unsynced_output)
+    }
 }
 
 pub struct Summary<'a> {
@@ -147,7 +159,7 @@ impl Summary<'_> {
         lines.extend(self.failures.sigpipe_advice());
         if let Some(resume) = resume {
             lines.push(resume);
-            lines.extend(order_caveat(self.job, self.has_dead()));
+            lines.extend(self.output_caveat());
         }
 
         let fault = Fault::new(Kind::Other, self.in_one_line());
@@ -256,8 +268,16 @@ impl Summary<'_> {
         };
         let mut lines = vec![purpose.to_owned()];
         lines.extend(with_caveats(resume, self.job, self.broker));
-        lines.extend(order_caveat(self.job, self.has_dead()));
+        lines.extend(self.output_caveat());
         lines
+    }
+
+    /// Returns what the user must know about the output of the line that continues the job.
+    fn output_caveat(&self) -> Option<String> {
+        if self.observed.has_spoiled_stdout() {
+            return Some(NEW_FILE_ADVICE.to_owned());
+        }
+        order_caveat(self.job, self.has_dead())
     }
 
     fn has_dead(&self) -> bool {
@@ -290,19 +310,26 @@ impl Summary<'_> {
     /// Returns the command line that continues the job, if any. This is `worker run --resume NAME` if the broker has
     /// all the remaining inputs, and otherwise a line that repeats the job's command and input list.
     fn resume_line(&self) -> Option<String> {
+        let redirection = if self.observed.has_spoiled_stdout() {
+            String::new()
+        } else {
+            latest_redirection(self.job)
+        };
+        let whole_line = || self.broker.whole_line_with(self.job, &redirection);
+
         let short = if self.may_resume() {
-            Some(self.broker.resume_hint(&self.job.name) + &latest_redirection(self.job))
+            Some(self.broker.resume_hint(&self.job.name) + &redirection)
         } else {
             None
         };
         if self.job.record.sent.is_none() || self.revoked() > 0 {
-            return self.broker.whole_line(self.job).or(short);
+            return whole_line().or(short);
         }
 
         let figures = self.figures.as_ref();
         let has_lost = figures.is_ok_and(|figures| figures.discarded > self.totals.added.discarded);
         if short.is_none() && has_lost {
-            return self.broker.whole_line(self.job);
+            return whole_line();
         }
         short
     }
@@ -362,6 +389,12 @@ impl Summary<'_> {
         if let count @ 1.. = self.observed.partial_outputs {
             let inputs = counted(count, "failed input");
             lines.push(format!("stdout holds partial output of {inputs}"));
+        }
+        if let count @ 1.. = self.observed.diverted_outputs {
+            let inputs = counted(count, "failed input");
+            lines.push(format!(
+                "the stdout of {inputs} went to stderr, so that the file gets each output only once"
+            ));
         }
         if self.observed.has_unsynced_output {
             lines.push("stdout holds output of inputs that will run again".to_owned());

@@ -6,7 +6,7 @@ use super::sink::LedgerSink;
 use super::{Origin, kind_of};
 use crate::run::line::advice::WORDS_TIP;
 use crate::run::line::command::takes_input_as_argument;
-use crate::run::reporting::summary::Summary;
+use crate::run::reporting::summary::{Observed, Summary};
 use std::time::Instant;
 use wq_admin::{self as admin, AdminAction, Consent};
 use wq_base::output::{Report, Verbosity};
@@ -50,8 +50,13 @@ impl Conclusion<'_> {
         let mut figures = self.figures(&stop, report);
 
         let of_sink = self.sink.close();
+        let observed = self.sink.observed();
         if let Ok(figures) = &mut figures {
-            figures.revoke(self.sink.unsynced());
+            figures.revoke(observed.unsynced);
+        }
+        if observed.has_spoiled_stdout() {
+            // This changes the record only in memory. `carry_out` saves it.
+            self.job.record.apply(Transition::StdoutAbandoned);
         }
         let facts = self.gather_facts(origin, stop, figures, of_sink);
 
@@ -78,7 +83,7 @@ impl Conclusion<'_> {
             .verdict
             .is_some_and(|verdict| !verdict.is_doubtful)
             && self.errors.is_empty();
-        let summary = self.summary(ending.figures, own_totals, facts);
+        let summary = self.summary(ending.figures, own_totals, observed, facts);
         self.print(&summary, ending.code, report);
 
         let has_files_here = summary.observed.missing.remarks().next().is_none();
@@ -247,7 +252,13 @@ impl Conclusion<'_> {
     }
 
     /// Builds the summary. `own` has the totals without the outcomes of other workers.
-    fn summary(&self, figures: Result<Figures, Fault>, own: Totals, facts: Facts) -> Summary<'_> {
+    fn summary(
+        &self,
+        figures: Result<Figures, Fault>,
+        own: Totals,
+        observed: Observed,
+        facts: Facts,
+    ) -> Summary<'_> {
         let done = figures.as_ref().map_or(0, |figures| figures.done);
 
         Summary {
@@ -258,7 +269,7 @@ impl Conclusion<'_> {
             earlier: self.sink.earlier(),
             is_continued: !matches!(facts.origin, Origin::New | Origin::Replacement),
             failures: self.sink.failures(),
-            observed: self.sink.observed(),
+            observed,
             by_others: done.saturating_sub(own.inputs.done + own.added.done),
             halt_reason: facts.stop.halted.map(|halted| halted.reason),
             has_errors: !self.errors.is_empty(),

@@ -48,7 +48,7 @@ use wq_base::output::Report;
 use wq_base::{ExitCode, Fault, Kind, is_interrupted, sleep_until};
 use wq_job::broker::{admin_config, with_connection};
 use wq_job::cleanup::crowding;
-use wq_job::destination::stdout_path;
+use wq_job::destination::{is_stdout_collected, stdout_path};
 use wq_job::progress::added_workers::AddedWorkers;
 use wq_job::record::transition::Transition;
 use wq_job::record::word::Word;
@@ -175,6 +175,13 @@ impl<'a> Session<'a> {
         };
         if is_first_call {
             sink.warn_about_overwriting();
+        }
+        let has_resume_option = match origin {
+            Origin::New | Origin::Replacement => self.job.record.keeps_ledger,
+            Origin::Later { .. } | Origin::Resumed { .. } => true,
+        };
+        if has_resume_option && is_stdout_collected() {
+            sink.divert_failed_output();
         }
         if options.has_default_retries {
             sink.announce_retries(options.worker.retries());

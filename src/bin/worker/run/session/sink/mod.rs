@@ -60,6 +60,8 @@ struct State {
     held_errors: BTreeSet<u64>,
     /// The positions of the unfinished inputs of which some stdout has been printed.
     partly_printed: BTreeSet<u64>,
+    /// Where the stdout of a failed input goes.
+    failed_output: FailedOutput,
     failures: Failures,
     observed: Observed,
     /// Tracks the inputs that are started again after an interruption. `None` if the job has `--output` or a persistent
@@ -95,6 +97,12 @@ struct State {
     warns_about_overwriting: bool,
     /// The maximum number of retries per input, to be mentioned in a note at the first retry. `None` if no note is due.
     unannounced_retries: Option<u32>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FailedOutput {
+    Stdout,
+    Stderr,
 }
 
 struct Later {
@@ -167,6 +175,7 @@ impl LedgerSink {
             unprinted: HashMap::new(),
             held_errors: BTreeSet::new(),
             partly_printed: BTreeSet::new(),
+            failed_output: FailedOutput::Stdout,
             failures: Failures::default(),
             observed,
             restarts,
@@ -215,6 +224,11 @@ impl LedgerSink {
 
     pub fn warn_about_overwriting(&self) {
         self.state().warns_about_overwriting = true;
+    }
+
+    /// Prints the stdout of failed inputs to stderr, so that stdout gets each input's output only once, when it succeeds.
+    pub fn divert_failed_output(&self) {
+        self.state().failed_output = FailedOutput::Stderr;
     }
 
     /// Arranges for a note at the first retry, which says that an input may be retried up to `retries` times.
@@ -388,11 +402,6 @@ impl LedgerSink {
             state.fault.get_or_insert(state.job.cannot_write(&error));
         }
         state.fault.take()
-    }
-
-    /// Returns the number of successes that [`Self::close`] has revoked, because a sync has failed.
-    pub fn unsynced(&self) -> u64 {
-        self.state().observed.unsynced
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

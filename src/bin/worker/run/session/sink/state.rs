@@ -1,6 +1,6 @@
 //! Prints each task's output or stores it for later, records the outcome on disk, and halts the job if a write fails.
 
-use super::{Later, State};
+use super::{FailedOutput, Later, State};
 use crate::run::reporting::stdout;
 use crate::run::reporting::summary::Earlier;
 use std::io;
@@ -72,7 +72,15 @@ impl State {
             return Ok(());
         }
 
+        let stdout_size = output.stdout.size().unwrap_or(0);
+        let diverted = self.divert(position, outcome.ending, output)?;
+        let output = diverted.as_ref().unwrap_or(output);
+
         let entry = self.print_or_hold(step, position, outcome, output);
+        if diverted.is_some() && matches!(entry, Entry::Held(..)) && self.ledger.has_stdout() {
+            self.held_errors.insert(position);
+        }
+        self.log(position, outcome, stdout_size);
         self.store(&entry, position, outcome, output)?;
         self.count(position, outcome);
         if let Some(files) = &mut self.made_files {
@@ -116,6 +124,26 @@ impl State {
         Ok(Some(shortened))
     }
 
+    /// Returns `output` with its stdout moved to stderr, if that stdout must stay out of the results.
+    fn divert(
+        &mut self,
+        position: u64,
+        ending: Ending,
+        output: &Output,
+    ) -> io::Result<Option<Output>> {
+        let is_unwanted = self.failed_output == FailedOutput::Stderr && !ending.is_success();
+        // If `--line-buffer` has printed the first lines, the last line belongs with them.
+        if !is_unwanted || output.stdout.is_empty() || self.partly_printed.contains(&position) {
+            return Ok(None);
+        }
+
+        let mut diverted = Output::default();
+        output.stdout.copy_to(&mut diverted.stderr)?;
+        output.stderr.copy_to(&mut diverted.stderr)?;
+        self.observed.diverted_outputs += 1;
+        Ok(Some(diverted))
+    }
+
     fn is_known_error(&self, position: u64, failure: &Failure) -> bool {
         self.failures.is_repeat(position, failure) && !self.report.is_verbose()
     }
@@ -146,12 +174,12 @@ impl State {
     /// because nobody processes its contents as results.
     fn count_partial_output(&mut self, position: u64, ending: Ending, has_just_printed: bool) {
         let has_printed = self.partly_printed.remove(&position) || has_just_printed;
-        if has_printed && ending == Ending::Dead && !self.report.is_terminal() {
+        if has_printed && !ending.is_success() && !self.report.is_terminal() {
             self.observed.partial_outputs += 1;
         }
     }
 
-    /// Writes an outcome to the job log and to the journal, and applies it to the ledger.
+    /// Writes an outcome to the journal, and applies it to the ledger.
     fn store(
         &mut self,
         entry: &Entry,
@@ -159,7 +187,6 @@ impl State {
         outcome: &TaskOutcome,
         output: &Output,
     ) -> io::Result<()> {
-        self.log(position, outcome, output);
         self.append(entry, output)?;
         self.mark_attempt_completed(position);
 
@@ -351,12 +378,12 @@ impl State {
 
     /// Adds the outcome to the `--joblog` file. Call this before the outcome is stored in the job's state, so that a
     /// crash may repeat a line of the log but never skips a line.
-    fn log(&mut self, position: u64, outcome: &TaskOutcome, output: &Output) {
+    fn log(&mut self, position: u64, outcome: &TaskOutcome, stdout_size: u64) {
         let Some((joblog, attempt)) = self.joblog.as_ref().zip(outcome.attempt.as_ref()) else {
             return;
         };
 
-        let line = joblog.line(position, attempt, output.stdout.size().unwrap_or(0));
+        let line = joblog.line(position, attempt, stdout_size);
         let file = joblog.file();
         if let Err(error) = self.room.retry(file.path(), || file.try_append(&line)) {
             let fault = file.cannot_write(&error);
