@@ -24,6 +24,9 @@ const LONG_JOB: Duration = Duration::from_secs(10);
 const GONE_CAUSE: &str = "unless you have removed the inputs that are gone, the broker may limit the length of its queues, \
     as hosted plans do";
 
+const RETRY_ADVICE: &str =
+    "if the command can safely run twice, add --retries 3 to retry a failed input";
+
 const NEW_FILE_ADVICE: &str =
     "send its output to a new file, because the present file already has output of those inputs";
 
@@ -42,6 +45,8 @@ pub struct Observed {
     /// The job's outcomes before this run.
     pub before: Totals,
     pub tally: Tally,
+    /// Whether retries are off by default.
+    pub lacks_retries: bool,
     pub restarted: Option<Restarted>,
     /// The number of failed inputs of which this run has printed some stdout.
     pub partial_outputs: u64,
@@ -157,6 +162,7 @@ impl Summary<'_> {
             lines.extend(self.inputs_to_retry(config));
         }
         lines.extend(self.failures.sigpipe_advice());
+        lines.extend(self.retry_advice());
         if let Some(resume) = resume {
             lines.push(resume);
             lines.extend(self.output_caveat());
@@ -200,6 +206,7 @@ impl Summary<'_> {
             lines.push("if exit code 1 is not a failure, as with grep, add --ok-exit 1".to_owned());
         }
         lines.extend(self.failures.sigpipe_advice());
+        lines.extend(self.retry_advice());
 
         if let Some(resume) = resume {
             lines.extend(self.ways_to_continue(&resume));
@@ -247,6 +254,10 @@ impl Summary<'_> {
         let causes = config.and_then(|config| admin::retry_causes(config, lists));
         self.failures
             .to_retry(&causes.unwrap_or_default(), record.work().has_hosts())
+    }
+
+    fn retry_advice(&self) -> Option<String> {
+        (self.observed.lacks_retries && self.has_dead()).then(|| RETRY_ADVICE.to_owned())
     }
 
     fn ways_to_continue(&self, resume: &str) -> Vec<String> {

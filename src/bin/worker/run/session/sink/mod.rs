@@ -129,6 +129,11 @@ fn watch_made_files(job: &Job, options: &CallOptions) -> Option<MadeFiles> {
     Some(MadeFiles::new(job, template))
 }
 
+/// Whether a failed input gets no retry, although the user has not asked for that.
+fn lacks_retries(options: &CallOptions) -> bool {
+    options.worker.retries() == 0 && options.has_default_retries && !options.run.may_halt()
+}
+
 /// Returns which `--output` files the workers must report, so that the sink can check that they are visible here.
 fn wanted_files(options: &CallOptions) -> WantedFiles {
     let has_output = options.worker.command.output().is_some();
@@ -156,6 +161,7 @@ impl LedgerSink {
         let arrivals = Arrivals::resume(job, &ledger, report);
         let observed = Observed {
             before: ledger.totals(),
+            lacks_retries: lacks_retries(options),
             ..Observed::default()
         };
 
