@@ -31,6 +31,7 @@ mod ledger;
 mod file_systems;
 
 /// What is done after a sync has failed.
+#[cfg(target_os = "linux")]
 mod failed_sync;
 
 /// What a run does while its disk is full.

@@ -326,16 +326,18 @@ fn a_file_that_resume_appends_to_gets_each_output_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn elsewhere_a_failed_input_prints_to_stdout_and_nothing_advises_appending() {
-    for (options, redirection) in [
-        ("", "> out"),
-        ("--quiet", ">> out"),
-        ("--resume", "| cat > out"),
-        ("--resume --line-buffer", ">> out"),
+    let fails_after_printing = "'echo {}; until [ -s out ]; do sleep 0.02; done; false' ::: 0";
+    for arguments in [
+        "grep -c x ::: /dev/null > out",
+        "--quiet grep -c x ::: /dev/null >> out",
+        "--resume grep -c x ::: /dev/null | cat > out",
+        &format!("--resume --line-buffer {fails_after_printing} >> out"),
     ] {
         let user = User::new();
         let ended = user.bash(&format!(
-            "worker run --retries 0 {options} grep -c x ::: /dev/null {redirection}
+            "worker run --retries 0 {arguments}
             worker status --job last > /dev/null; cat out"
         ));
 

@@ -189,11 +189,29 @@ fn a_host_whose_files_do_not_arrive_is_left_out() {
 
 #[test]
 #[ignore = "needs sshd"]
-fn an_input_whose_file_stays_on_an_added_host_is_not_done() {
+fn an_added_host_whose_files_do_not_arrive_is_left_out_at_once() {
     let Some(hosts) = hosts_with_an_unshared_disk() else {
         return;
     };
     let run = start_gated_job(&hosts, "-S a");
+    hosts.wait_for_file("a");
+    hosts.write("work/go.b", "");
+    let joined = env::spawn(worker(&hosts, "--job last -S b")).ended();
+    joined.expect(75).says("hosts left out: b");
+
+    hosts.write("work/go.a", "");
+    run.ended().expect(0).says("2 done");
+    assert_eq!(count_outputs(&hosts), 2);
+}
+
+#[test]
+#[ignore = "needs sshd"]
+fn an_input_whose_file_stays_on_an_added_host_is_not_done() {
+    let Some(hosts) = hosts_with_an_unshared_disk() else {
+        return;
+    };
+    let options = format!("-S a --workdir {}", hosts.path("work").display());
+    let run = start_gated_job(&hosts, &options);
     hosts.wait_for_file("a");
     hosts.write("work/go.b", "");
     let mut joined = env::spawn(worker(&hosts, "--job last -S b"));
