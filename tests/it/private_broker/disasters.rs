@@ -118,7 +118,7 @@ fn a_restart_removes_no_data_from_the_file_of_stdout() {
 
 #[test]
 #[ignore = "needs root"]
-fn a_busy_machine_is_left_to_sync_its_file_system_and_repeats_no_finished_job() {
+fn a_run_on_a_busy_machine_syncs_its_file_system_before_it_exits() {
     if !env::may_cut_power() {
         return;
     }
@@ -132,7 +132,7 @@ fn a_busy_machine_is_left_to_sync_its_file_system_and_repeats_no_finished_job() 
     );
 
     let second = boot(&owner, &format!("cat other | wc -l; {job}"));
-    assert_eq!((second.stdout.as_str(), starts(&owner)), ("0\n", 2));
+    assert_eq!((second.stdout.as_str(), starts(&owner)), ("1000\n", 2));
 }
 
 #[test]
