@@ -36,6 +36,10 @@ mod ledger;
 /// Full disks of ext4, XFS and btrfs, and unmounting.
 mod file_systems;
 
+/// What is done after a sync has failed.
+#[cfg(target_os = "linux")]
+mod failed_sync;
+
 /// What a run does while its disk is full.
 mod full_disk;
 

@@ -13,7 +13,7 @@ use super::review::Review;
 use crate::run::line::call::CallOptions;
 use crate::run::reporting::failures::Failures;
 use crate::run::reporting::joblog::JobLog;
-use std::time::{Duration, Instant};
+use crate::run::reporting::stdout;
 use wq_job::input_check::input_check;
 use wq_job::progress::arrivals::{Arrival, Arrivals};
 use wq_job::progress::made_files::MadeFiles;
@@ -21,7 +21,7 @@ use wq_job::progress::other_workers::{Others, Successes};
 use wq_job::progress::restarts::Restarts;
 use wq_job::store::Job;
 use wq_ledger::matching::Removed;
-use wq_ledger::{Entry, Journal, Ledger, Totals};
+use wq_ledger::{Entry, Journal, Ledger, SyncFailure, Totals};
 
 use crate::run::reporting::summary::{Earlier, Observed};
 use crossbeam_channel::{Receiver, Sender, unbounded};
@@ -29,17 +29,15 @@ use full_disk::Room;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use wq_base::disk::note_if_slow;
 use wq_base::output::{Report, Verbosity};
-use wq_base::{Fault, Kind, WhenInterrupted, interrupt_handle, lock, sleep_until, spawn};
+use wq_base::{Fault, Kind, WhenInterrupted, interrupt_handle, lock};
 use wq_files::transfer::InputCheck;
 use wq_sender::ListRecord;
 use wq_slots::sink::{
     Ending, HaltAction, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt,
     TaskOutcome, Waker, WantedFiles,
 };
-
-/// How long the last sync of a run may take before the user is told of it.
-const SLOW_SYNC: Duration = Duration::from_secs(3);
 
 /// Receives the task outcomes of a running job, prints their output, and stores them in the job's ledger file. The
 /// thread that sends the inputs has a clone.
@@ -62,6 +60,8 @@ struct State {
     held_errors: BTreeSet<u64>,
     /// The positions of the unfinished inputs of which some stdout has been printed.
     partly_printed: BTreeSet<u64>,
+    /// Where the stdout of a failed input goes.
+    failed_output: FailedOutput,
     failures: Failures,
     observed: Observed,
     /// Tracks the inputs that are started again after an interruption. `None` if the job has `--output` or a persistent
@@ -76,6 +76,8 @@ struct State {
     carried: BTreeMap<u64, String>,
     /// Whether this run has begun to write task output to stdout.
     has_printed: bool,
+    /// The size of stdout before this run, if it is a regular file.
+    initial_stdout_size: Option<u64>,
     report: Report,
     signal: WhenInterrupted,
     room: Room,
@@ -95,6 +97,12 @@ struct State {
     warns_about_overwriting: bool,
     /// The maximum number of retries per input, to be mentioned in a note at the first retry. `None` if no note is due.
     unannounced_retries: Option<u32>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FailedOutput {
+    Stdout,
+    Stderr,
 }
 
 struct Later {
@@ -119,6 +127,11 @@ fn watch_made_files(job: &Job, options: &CallOptions) -> Option<MadeFiles> {
         return None;
     }
     Some(MadeFiles::new(job, template))
+}
+
+/// Whether a failed input gets no retry, although the user has not asked for that.
+fn lacks_retries(options: &CallOptions) -> bool {
+    options.worker.retries() == 0 && options.has_default_retries && !options.run.may_halt()
 }
 
 /// Returns which `--output` files the workers must report, so that the sink can check that they are visible here.
@@ -148,6 +161,7 @@ impl LedgerSink {
         let arrivals = Arrivals::resume(job, &ledger, report);
         let observed = Observed {
             before: ledger.totals(),
+            lacks_retries: lacks_retries(options),
             ..Observed::default()
         };
 
@@ -167,6 +181,7 @@ impl LedgerSink {
             unprinted: HashMap::new(),
             held_errors: BTreeSet::new(),
             partly_printed: BTreeSet::new(),
+            failed_output: FailedOutput::Stdout,
             failures: Failures::default(),
             observed,
             restarts,
@@ -185,6 +200,7 @@ impl LedgerSink {
             later: None,
             carried: carry_over::by_position(job),
             has_printed: false,
+            initial_stdout_size: stdout::size(),
             warns_about_overwriting: false,
             unannounced_retries: None,
         };
@@ -214,6 +230,11 @@ impl LedgerSink {
 
     pub fn warn_about_overwriting(&self) {
         self.state().warns_about_overwriting = true;
+    }
+
+    /// Prints the stdout of failed inputs to stderr, so that stdout gets each input's output only once, when it succeeds.
+    pub fn divert_failed_output(&self) {
+        self.state().failed_output = FailedOutput::Stderr;
     }
 
     /// Arranges for a note at the first retry, which says that an input may be retried up to `retries` times.
@@ -379,15 +400,11 @@ impl LedgerSink {
         let state = &mut *self.state();
         state.print_remaining_errors();
 
-        let (_until_closed, when_closed) = interrupt_handle();
-        let report = state.report.for_thread(Verbosity::Normal);
-        let _ = spawn("slow sync", move || {
-            if sleep_until(Instant::now() + SLOW_SYNC, &when_closed).is_ok() {
-                report.note("waiting until the results are on the disk");
+        let closed = note_if_slow(&state.report, || state.journal.close(&state.ledger));
+        if let Err(error) = closed {
+            if let Some(failure) = SyncFailure::behind(&error) {
+                state.forget_unsynced(failure);
             }
-        });
-
-        if let Err(error) = state.journal.close(&state.ledger) {
             state.fault.get_or_insert(state.job.cannot_write(&error));
         }
         state.fault.take()
