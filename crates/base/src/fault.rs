@@ -22,6 +22,8 @@ pub enum Kind {
     Queue,
     /// The broker did not accept a task.
     NotAccepted,
+    /// The command line parses, but is certainly not what the user means. Nothing has run.
+    Usage,
     /// A configured URL, file or command is invalid.
     Config,
     /// A file, stdin or stdout could not be read or written.
@@ -191,6 +193,8 @@ impl Fault {
             Kind::Refused => ExitCode(77),
             // 78 is `EX_CONFIG` in `sysexits.h`.
             Kind::Config => ExitCode(78),
+            // 2 is the code of clap's usage errors.
+            Kind::Usage => ExitCode(2),
             Kind::Interrupted => ExitCode::INTERRUPTED,
             Kind::Relayed(code) => code,
             Kind::Other => ExitCode::FAILURE,
