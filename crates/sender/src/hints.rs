@@ -6,24 +6,6 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use wq_base::escape;
 
-/// Returns a warning if the `words` of `--each` contain a separator of GNU parallel, such as `:::`.
-pub fn for_each(words: &[OsString]) -> Option<String> {
-    words.iter().find_map(|word| {
-        let word = word.to_str()?;
-        let advice = match word {
-            ":::" | ":::+" => {
-                "write `--each a b c`, or for combinations `--each {a,b},{1,2}` \
-                with `worker --colsep ,`"
-            }
-            "::::" | "::::+" => "use `--file FILE` to send the lines of a file",
-            _ => return None,
-        };
-        Some(format!(
-            "`{word}` is not a separator here and is sent as a task; {advice}"
-        ))
-    })
-}
-
 /// Returns a warning if the `directory` of `--output-dir` seems to contain a placeholder.
 pub fn for_output_dir(directory: &Path) -> Option<&'static str> {
     let name = directory.to_string_lossy();
@@ -52,9 +34,6 @@ pub(crate) fn for_message(words: &[OsString]) -> Option<String> {
     match words {
         [] if stdin_may_have_data() => Some(format!("sending `Hello World!`; {STDIN_HINT}")),
         [dash] if dash == "-" => Some(format!("sending `-` as it is; {STDIN_HINT}")),
-        [first, _, ..] if first == ":::" => {
-            Some("sending `:::` and what follows as one task; --each sends each word".to_owned())
-        }
         [_, _, ..] if words.iter().all(is_file) => Some(format!(
             "sending the names of {} files as one task; --each sends one task per file",
             words.len()

@@ -4,18 +4,21 @@
 //!
 //! `parse` finds the placeholders once, and `expand` fills them for each task with its `values`, which `fields` and
 //! `path` help to select. `line` compiles a shell command line, and `display` shows the result to users. `tag` fills
-//! the tag of printed output, and `output_name` the file name of `--output`. `shell`, `hints` and `unfilled` catch command
-//! lines that would not do what the user means, and `surprises` catches inputs that the command would misread.
+//! the tag of printed output, and `output_name` the file name of `--output`. `shell`, `literal`, `hints` and
+//! `unfilled` catch command lines that would not do what the user means, with the help of `quoting`. `surprises` catches
+//! inputs that the command would misread.
 
 mod display;
 mod expand;
 mod fields;
 mod hints;
 mod line;
+mod literal;
 mod output_name;
 mod parse;
 mod passed_values;
 mod path;
+mod quoting;
 mod shell;
 mod surprises;
 mod tag;
@@ -26,9 +29,14 @@ pub use display::CommandDisplay;
 pub use expand::Arguments;
 pub use hints::{literal_placeholder_hints, log_dir_hint};
 pub use line::{Evaluation, Line};
+pub use literal::{
+    has_literal_slot, has_placeholder_in_name, literal_first_value, negative_position,
+    writes_to_literal_out,
+};
 pub use output_name::{OUT_COLUMN, unreplaced_out_warning};
 pub use parse::{OutputTemplate, Syntax};
-pub use shell::{ScriptMistake, is_shell, script_mistake};
+pub use quoting::{expanded_text, unquoted_text};
+pub use shell::{ScriptMistake, inline_script, is_shell, script_mistake};
 pub use surprises::Surprises;
 pub use tag::{Tag, TagTemplate};
 pub use unfilled::{Invocation, Suspects, Unfilled};

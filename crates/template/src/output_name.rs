@@ -19,7 +19,9 @@ const OUT_WITHOUT_OUTPUT: &str = "without --output, `{out}` is plain text, so ev
     file called `{out}`; name each input's file with --output, as in: --output {}.out";
 
 /// Programs for which an argument `{out}` is text or code.
-const TEXT_PROGRAMS: [&str; 7] = ["echo", "printf", "jq", "yq", "awk", "grep", "sed"];
+const TEXT_PROGRAMS: [&str; 11] = [
+    "echo", "printf", "jq", "gojq", "yq", "awk", "gawk", "grep", "egrep", "rg", "sed",
+];
 
 /// Returns a warning if `command` seems to use `{out}` as a file, although `syntax` has no such placeholder.
 pub fn unreplaced_out_warning(command: &[OsString], syntax: &Syntax) -> Option<&'static str> {
@@ -51,12 +53,13 @@ fn stands_alone(segments: &[Segment], at: usize) -> bool {
 }
 
 /// Whether the words of one simple `command` have `{out}` where a file would stand.
-fn has_out_as_file(command: &str) -> bool {
+pub(crate) fn has_out_as_file(command: &str) -> bool {
     let words: Vec<_> = command
         .split_whitespace()
         .map(|word| word.trim_matches(['"', '\'']))
         .collect();
-    let takes_text = words.iter().any(|word| TEXT_PROGRAMS.contains(word));
+    let mut names = words.iter().filter_map(|word| word.rsplit('/').next());
+    let takes_text = names.any(|name| TEXT_PROGRAMS.contains(&name));
 
     words.windows(2).any(|pair| {
         let has_out = ["{out}", "{out.}", "{out//}"]

@@ -50,6 +50,30 @@ pub(super) fn runs_task_anywhere(words: &[OsString], syntax: &Syntax) -> bool {
         || shell_mistakes(words, syntax).any(|mistake| mistake == ScriptMistake::RunsTask)
 }
 
+/// Returns the index of the script, if the command `words` is a shell with `-c`, or a wrapper of such a shell.
+pub fn inline_script(words: &[OsString]) -> Option<usize> {
+    let shell = words.iter().position(|word| is_one_of(word, &SHELLS))?;
+    if shell > 0 && !is_one_of(&words[0], &WRAPPERS) {
+        return None;
+    }
+
+    let mut is_script_next = false;
+    let mut at = shell + 1;
+    while let Some(option) = words
+        .get(at)
+        .map(|word| word.as_bytes())
+        .filter(|word| is_option(word))
+    {
+        // fish takes further code in the value of an option.
+        if code_in_option(option, b"").is_some() {
+            return None;
+        }
+        is_script_next |= announces_script(option);
+        at += 1 + usize::from(takes_value(option));
+    }
+    (is_script_next && at < words.len()).then_some(at)
+}
+
 /// Whether `program` is a shell.
 pub fn is_shell(program: &[u8]) -> bool {
     SHELLS.contains(&file_name(program))

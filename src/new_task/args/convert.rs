@@ -39,10 +39,6 @@ impl NewTaskArgs {
             self.common.check_history_variable(report);
         }
 
-        if let Some(warning) = hints::for_each(&self.each) {
-            report.warn(&warning);
-        }
-
         if let Some(warning) = self.output_dir.as_deref().and_then(hints::for_output_dir) {
             report.warn_always(warning);
         }
@@ -213,9 +209,8 @@ impl NewTaskArgs {
         }
     }
 
-    fn printer_config(&self) -> PrinterConfig {
-        let collects = self.collect.is_some();
-        let log_mode = if collects {
+    pub(super) fn log_mode(&self) -> LogMode {
+        if self.collect.is_some() {
             LogMode::Append
         } else if self.resume_failed {
             LogMode::Resume(Resend::Failed)
@@ -223,8 +218,11 @@ impl NewTaskArgs {
             LogMode::Resume(Resend::Nothing)
         } else {
             LogMode::Overwrite
-        };
+        }
+    }
 
+    fn printer_config(&self) -> PrinterConfig {
+        let collects = self.collect.is_some();
         PrinterConfig {
             format: ResultFormat {
                 tag: self.tag,
@@ -233,7 +231,7 @@ impl NewTaskArgs {
             },
             keep_order: self.keep_order,
             joblog: self.joblog.clone(),
-            log_mode,
+            log_mode: self.log_mode(),
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod convert;
 mod job;
+mod mistakes;
 
 use crate::cli::{CommandLine, Common};
 use clap::{ArgGroup, Parser, ValueHint};
@@ -11,7 +12,6 @@ use std::num::{NonZeroU32, NonZeroU64};
 use std::path::PathBuf;
 use std::time::Duration;
 use wq_amqp::connector::RetryFor;
-use wq_base::output::LogFormat;
 use wq_base::{duration, positive};
 use wq_queue::queues::ResultsName;
 use wq_queue::task::{Header, ShortString};
@@ -335,11 +335,7 @@ impl CommandLine for NewTaskArgs {
     }
 
     fn mistake(&self) -> Option<String> {
-        if self.common.log_format == LogFormat::Json && self.tag {
-            let text = "--tag applies to text output; with --log-format json, each event has the task's ID";
-            return Some(text.to_owned());
-        }
-        None
+        self.usage_error()
     }
 }
 

@@ -134,8 +134,8 @@ fn a_worker_without_a_command_reports_that_it_simulates() {
     drain(&admin, &["--dot", "1ms"]).expect(0).says(&expected);
     // A trailing `--` results from `-- $COMMAND` with an unset variable.
     drain(&admin, &["--dot", "1ms", "--"])
-        .expect(0)
-        .says(&expected);
+        .expect(2)
+        .says("leave out `--`");
     let quiet = drain(&admin, &["--quiet"]).expect(0);
     assert_eq!(quiet.stderr, "");
 }
@@ -155,7 +155,7 @@ fn suspicious_task_arguments_get_a_warning() {
             "\u{2013}file list",
             "not a hyphen",
         ),
-        (&[":::", "a"], "::: a", "--each sends each word"),
+        (&["::: a"], "::: a", ""),
         (&["one", "word"], "one word", ""),
     ] {
         let ended = env::new_task(broker, &admin.queue, words)

@@ -142,7 +142,11 @@ fn the_example_of_each_tip_works() {
 fn what_parallel_reads_differently_runs_directly_with_a_warning() {
     let user = User::new();
     for (line, command, warning) in [
-        ("bash -c f ::: a", "bash -c f a", "never sees its input"),
+        (
+            "flock l sh -c f ::: a",
+            "flock l sh -c f a",
+            "may never see its input",
+        ),
         (
             r"echo {} \; date ::: a",
             "echo a ';' date",
@@ -150,10 +154,10 @@ fn what_parallel_reads_differently_runs_directly_with_a_warning() {
         ),
         ("cat '<' {} ::: a", "cat '<' a", "not an operator"),
         ("cat {} '>o/{}' ::: a", "cat a '>o/'a", "not an operator"),
-        ("cat {} '2>&1' ::: a", "cat a '2>&1'", "not an operator"),
+        ("cat {} '2>&1' b ::: a", "cat a '2>&1' b", "not an operator"),
         ("cp '-i {} x' ::: a", "cp '-i 'a' x'", "a single argument"),
         ("cp {} '$HOME' ::: a", "cp a '$HOME'", "passed as it is"),
-        (r"wc ::: $'a\nb'", r"wc $'a\012b'", "several lines"),
+        (r"-0 wc ::: $'a\nb'", r"wc $'a\012b'", ""),
         ("-q cmp wc ::: a", "wc a", "--quote"),
         ("-I @ cp @ {.} ::: a", "cp a '{.}'", "because of -I"),
         ("-I % cp % {%} ::: a", "cp a '{'a'}'", "not the slot"),
@@ -162,7 +166,7 @@ fn what_parallel_reads_differently_runs_directly_with_a_warning() {
         ("cut {} -d '|' -f 2 ::: a", "cut a -d '|' -f 2", ""),
         (r"find {} -exec wc {} \; ::: a", "find a -exec wc a ';'", ""),
         ("sh -c 'wc $1' sh ::: a", "sh -c 'wc $1' sh a", ""),
-        ("grep 'x{1}' {} ::: a", "grep 'x{1}' a", ""),
+        ("grep 'x{2}' {} ::: a", "grep 'x{2}' a", ""),
         ("'/no/such tool' ::: a", "'/no/such tool' a", ""),
     ] {
         let ended = user.bash(&format!("worker run --dry-run {line}"));

@@ -17,7 +17,7 @@ fn rows(user: &User) -> Vec<String> {
 #[test]
 fn each_outcome_has_a_line_and_a_resumed_job_appends() {
     let user = User::new();
-    user.write("log", "an earlier log\n");
+    user.worker("run --joblog log true ::: earlier").expect(0);
     let line = "worker run --joblog log --retries 1 --backoff 1ms \
         ::: 'echo ok' 'test -e fixed || exit 3' 'test -e fixed || kill -9 $$'";
     user.bash(line).expect(1);

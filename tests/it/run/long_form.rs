@@ -272,6 +272,10 @@ fn only_the_jobs_own_log_is_continued() {
     of_other.expect(78).says("belongs to job sh-");
     user.write("mine", "precious\n");
     user.again("--joblog mine", "c")
+        .expect(2)
+        .says("is no job log");
+    user.write("copy", user.read("log"));
+    user.again("--joblog copy", "c")
         .expect(78)
         .says("belongs to no job");
     assert_eq!((&*user.read("mine"), &*user.ran()), ("precious\n", "a b"));

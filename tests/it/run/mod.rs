@@ -60,6 +60,9 @@ mod terminal;
 /// Lines that GNU parallel reads in another way.
 mod surprises;
 
+/// Lines that are certainly wrong.
+mod refusals;
+
 /// What the end of a run, and the commands after it, tell the user to do.
 mod next_steps;
 

@@ -263,11 +263,11 @@ fn a_directory_in_the_way_is_a_failure_and_an_empty_one_is_no_result() {
 
 #[test]
 #[ignore = "slow"]
-fn out_without_output_is_reported_and_a_corrected_command_keeps_the_option() {
+fn out_without_output_is_refused_and_a_corrected_command_keeps_the_option() {
     let user = User::new();
     let warning = "without --output, `{out}` is plain text";
-    let forgotten = user.bash("touch a; worker run --quiet 'cat {} > {out}' ::: a && rm {out}");
-    assert_eq!(forgotten.expect(0).stderr.matches(warning).count(), 1);
+    let forgotten = user.bash("touch a; worker run --quiet 'cat {} > {out}' ::: a");
+    assert_eq!(forgotten.expect(2).stderr.matches(warning).count(), 1);
 
     user.worker("run --retries 0 --output {}.bak false {} {out} ::: a")
         .expect(1);

@@ -78,18 +78,16 @@ fn a_spelling_with_another_meaning_gets_a_warning() {
         ("-C , echo {1} ::: 'a, b'", ""),
         ("-C ' +' echo {1} ::: 'a  b'", "not a regular expression"),
         ("-C '||' echo {1} ::: 'a||b'", ""),
-        ("-C , echo {1} {-1} ::: a,b", "negative positions"),
         ("-r echo ::: a ''", "even with -r"),
         ("--bar echo ::: a ''", ""),
-        ("'echo {} $PARALLEL_SEQ' ::: a", "write {#}"),
-        ("'echo {} $PARALLEL_JOBSLOT' ::: a", "write {%}"),
+        ("'echo {} ${PARALLEL_SEQ:-1}' ::: a", "write {#}"),
+        ("'echo {} ${PARALLEL_JOBSLOT:-1}' ::: a", "write {%}"),
         ("'echo ~{}' ::: root", "is not expanded"),
         ("echo ~{}/bin ::: root", "is not expanded"),
         (r#"'echo "a\"" ~{}' ::: root"#, "is not expanded"),
         ("echo 'about ~{} items' ::: 3", ""),
         (r#"'echo "about ~{} items"' ::: 3"#, ""),
         (r#""echo 3 | awk '\$1 ~{}'" ::: 3"#, ""),
-        ("--tagstring '{= s/a/b/ =}' echo ::: a", "in a tag"),
     ]);
 }
 
@@ -176,7 +174,6 @@ fn the_hints_of_a_run_do_not_advise_new_task() {
         ("true < list.json", "| worker run --fields COMMAND`"),
         ("--csv list.json true", "| worker run --fields COMMAND`"),
         ("--colsep , true {1} ::: '\"a,b\",c'", "--csv FILE`"),
-        ("-n 2 --stdin true {} ::: a b", "leave the placeholder out"),
         ("true {} ::: $'a\\n' b", "ends with a newline"),
     ] {
         let ended = user.bash(&format!("worker run {arguments}")).says(hint);

@@ -87,27 +87,35 @@ fn a_script_in_which_placeholders_would_be_refused_only_causes_a_warning() {
 }
 
 #[test]
-fn a_placeholder_in_the_name_of_a_directory_causes_a_warning() {
+fn a_placeholder_in_the_name_of_a_directory_is_refused_or_causes_a_warning() {
     let admin = Admin::new(env::shared(), "braced-directory");
     let parent = tempfile::tempdir().unwrap();
     let path = |name| format!("{}/{name}", parent.path().display());
-    for (name, warnings) in [("{/.}", 1), ("{name}", 1), ("@@", 1), ("plain", 0)] {
+    for (name, code, warnings) in [
+        ("{/.}", 2, 1),
+        ("{name}", 0, 1),
+        ("@@", 2, 1),
+        ("plain", 0, 0),
+    ] {
         let arguments = ["--quiet", "-I@@", "--log-dir", &path(name), "--", "true"];
-        let ended = drain(&admin, &arguments).expect(0);
+        let ended = drain(&admin, &arguments).expect(code);
         let count = ended.stderr.matches("`worker logs").count();
         assert_eq!(count, warnings, "{ended}");
     }
     let _worker = env::worker(env::shared(), &admin.queue, &["--", "cat"]);
-    let arguments = ["--quiet", "--wait", "--output-dir", &path("{}"), "x"];
-    env::new_task(env::shared(), &admin.queue, &arguments)
-        .expect(0)
-        .says("--output-dir takes no placeholders");
+    for (name, code) in [("{}", 2), ("{name}", 0)] {
+        let arguments = ["--quiet", "--wait", "--output-dir", &path(name), "x"];
+        env::new_task(env::shared(), &admin.queue, &arguments)
+            .expect(code)
+            .says("--output-dir takes no placeholders");
+    }
 }
 
 #[test]
-fn dashes_without_a_command_cause_a_warning_even_if_quiet() {
+fn dashes_without_a_command_are_refused() {
     let admin = queue_with(&["a"]);
-    let ended = drain(&admin, &["--quiet", "--"]).expect(0);
-    assert_eq!(ended.says("no COMMAND follows `--`").bodies("done"), ["a"]);
+    let ended = drain(&admin, &["--quiet", "--"]).expect(2);
+    ended.says("no COMMAND follows `--`");
+    assert_eq!(admin.ready(), 1);
     assert_eq!(drain(&admin, &["--quiet"]).expect(0).stderr, "");
 }

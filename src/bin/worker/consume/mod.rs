@@ -1,12 +1,13 @@
 //! Starts the workers that a command line asks for: a consumer in this process, or the launcher of `-S`.
 //!
-//! `args` declares the options, and converts them to the configurations of those two parts.
+//! `args` declares the options, and converts them to the configurations of those two parts. `refusals` stops
+//! a command line that is certainly wrong.
 
 pub use args::{CommandArgs, HOST_LIST_TIP, WorkerArgs};
 
 mod args;
+pub mod refusals;
 
-use std::env;
 use std::io::Write as _;
 use wq_amqp::connector::RetryFor;
 use wq_base::output::marked::Tag;
@@ -60,13 +61,6 @@ fn run_with(
     sink: Option<&dyn OutcomeSink>,
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
-    let ends_with_dashes = env::args_os().last().is_some_and(|word| word == "--");
-    if ends_with_dashes && !args.command.is_given() && args.hosted.is_none() {
-        report.warn_always(
-            "no COMMAND follows `--`, so work is only simulated: tasks are removed without being run",
-        );
-    }
-
     // With `-S` this returns before the command is looked up, because the command may exist only on the SSH hosts.
     if args.has_hosts() && args.command.dry_run.is_none() {
         return wq_ssh::run(&args.launch_config(report)?, sink, report);

@@ -12,7 +12,7 @@ mod likely_job;
 pub use args::EntryArgs;
 pub use helpers::run_if_helper;
 
-use crate::consume::WorkerArgs;
+use crate::consume::{WorkerArgs, refusals};
 use crate::{consume, run};
 use administer::administer;
 use args::WorkerCommand;
@@ -63,8 +63,10 @@ pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
         // Without a subcommand, this process is a worker.
         _ => {
             if let Some(name) = &args.job {
+                refusals::check_options(&args.given)?;
                 return run::join(name, &args.given, &args.worker.common, report);
             }
+            refusals::check_worker(&args.worker, &args.given)?;
             let _progress = progress_of_hosts(&args.worker, report);
             consume::run(&args.worker, report)
         }

@@ -29,7 +29,7 @@ pub use line::spellings::tip;
 pub use selection::{locate_job, select_job};
 
 use line::request::{Form, RunRequest};
-use line::spellings;
+use line::{refusals, spellings};
 use session::{long_form, resume, start};
 use work_queue::cli::Common;
 use wq_base::output::Report;
@@ -50,6 +50,7 @@ pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Resu
     }
 
     let request = &RunRequest::new(args);
+    refusals::check_request(request)?;
     if !request.is_dry_run {
         check_room_for_threads(SENDER_THREADS)?;
     }

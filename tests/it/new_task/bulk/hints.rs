@@ -20,13 +20,16 @@ fn the_batch_id_comes_first_and_the_summary_last() {
 }
 
 #[test]
-fn parallels_separator_is_sent_with_a_hint() {
+fn parallels_separator_is_refused() {
     let broker = env::shared();
     let admin = Admin::new(broker, "colons");
-    env::new_task(broker, &admin.queue, &["--each", "a", ":::", "b"])
-        .expect(0)
-        .says("write `--each a b c`");
-    assert_eq!(admin.bodies(), ["a", ":::", "b"].map(str::as_bytes));
+    admin.declare();
+    for words in [&["--each", "a", ":::", "b"][..], &[":::", "a", "b"]] {
+        env::new_task(broker, &admin.queue, words)
+            .expect(2)
+            .says("--each a b c");
+    }
+    assert_eq!(admin.ready(), 0);
 }
 
 #[test]

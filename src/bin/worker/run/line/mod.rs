@@ -6,7 +6,8 @@
 //! - `options` has what only a run offers: halting, tags and live output.
 //! - The `plan` follows from the `inputs` and the `command`, and a `dry_run` prints it. `call` parses the
 //!   options that a job records, for the workers of this call.
-//! - `advice` suggests alternatives to refused options, and `warnings` points out behaviour that may surprise.
+//! - `advice` suggests alternatives to refused options. `refusals` stops a line that is certainly wrong, and `warnings`
+//!   points out what only may be wrong.
 
 pub(super) mod advice;
 pub(super) mod args;
@@ -18,6 +19,7 @@ pub(super) mod help;
 pub(super) mod inputs;
 pub(super) mod options;
 pub(super) mod plan;
+pub(super) mod refusals;
 pub(super) mod request;
 pub(super) mod spellings;
 mod warnings;

@@ -84,7 +84,6 @@ impl Plan {
         let warnings = [
             names_program.then(|| spellings::QUOTE_TIP.to_owned()),
             has_other_workdir.then(|| spellings::WORKDIR_WARNING.to_owned()),
-            warnings::about_lists(&lists),
             warnings::about_empty_words(&lists).filter(|_| request.list.expects_no_empty_input),
             warnings::about_text(&work, &worker.command),
             warnings::about_placeholders(&worker.command),

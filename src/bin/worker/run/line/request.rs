@@ -1,6 +1,7 @@
 //! What a command line asks of `worker run`. The options are interpreted once, here, and later steps use the result.
 
 use super::args::RunArgs;
+use crate::consume::refusals::TypedLine;
 use rustix::fs::{FileType, fstat};
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
@@ -29,6 +30,8 @@ pub struct RunRequest {
     pub selected_job: Option<QueueName>,
     /// The words of the command, followed by any input lists, each after a separator such as `:::`.
     pub words: Vec<OsString>,
+    /// How many of the `words` the user has typed as the command, and as the lists. A stored job may add a command.
+    typed_words: (usize, usize),
     pub list: ListRequest,
     pub output: OutputRequest,
     pub is_dry_run: bool,
@@ -78,11 +81,15 @@ impl RunRequest {
             Some(_) => Form::Short,
         };
 
+        let command = args.words.iter().take_while(|word| !is_separator(word));
+        let command_words = command.count();
+
         Self {
             form,
             name,
             selected_job: args.selected_job.clone(),
             words: args.words.clone(),
+            typed_words: (command_words, args.words.len() - command_words),
             list: ListRequest {
                 files: args.arg_file.clone(),
                 is_linked: args.link,
@@ -103,6 +110,11 @@ impl RunRequest {
 
     pub fn has_command(&self) -> bool {
         self.words.first().is_some_and(|word| !is_separator(word))
+    }
+
+    pub fn typed_line(&self) -> TypedLine {
+        let (command, lists) = self.typed_words;
+        TypedLine::new(command, lists)
     }
 
     /// Describes the queue to declare for the job `name`.

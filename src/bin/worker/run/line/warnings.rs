@@ -1,4 +1,4 @@
-//! Warnings for a command line that runs, but not as it would with GNU parallel.
+//! Warnings for a command line that runs, but perhaps not as the user means. `refusals` has the certain cases.
 
 use crate::consume::CommandArgs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use wq_job::record::work::functions_in;
 use wq_options::name::Name;
 use wq_sender::{CombinedList, ValueSource};
 use wq_slots::exported_function;
-use wq_template::is_shell;
+use wq_template::{is_shell, unquoted_text};
 
 /// Options whose value is a separator, as in `cut -d ';'`.
 const SEPARATOR_OPTIONS: [&str; 3] = ["-d", "-F", "-t"];
@@ -16,8 +16,9 @@ const SEPARATOR_OPTIONS: [&str; 3] = ["-d", "-F", "-t"];
 const QUOTE_ALL: &str =
     "to run the command in a shell, put the whole command in one pair of quotes";
 
-const SEVERAL_LINES: &str = "the only word after `:::` has several lines, but counts as one input; for an input per \
-    line, use a pipe";
+/// The variables that only GNU parallel sets, each with the placeholder that has its value.
+pub const PARALLEL_VARIABLES: [(&str, &str); 2] =
+    [("PARALLEL_SEQ", "{#}"), ("PARALLEL_JOBSLOT", "{%}")];
 
 const WHOLE_ROW: &str = "with --colsep, `{}` is the whole line; the columns are {1}, {2} and so on";
 
@@ -32,19 +33,6 @@ struct Direct<'a> {
     arguments: Vec<String>,
 }
 
-pub fn about_lists(lists: &[CombinedList]) -> Option<String> {
-    let has_lines = |list: &CombinedList| match &list.source {
-        ValueSource::Words(words) => {
-            matches!(&words[..], [word] if word.as_encoded_bytes().trim_ascii().contains(&b'\n'))
-        }
-        ValueSource::File(_) => false,
-    };
-    if lists.iter().any(has_lines) {
-        return Some(SEVERAL_LINES.to_owned());
-    }
-    None
-}
-
 /// Returns the warning that `-r` does not skip an empty word after `:::`, if `lists` has such a word.
 pub fn about_empty_words(lists: &[CombinedList]) -> Option<String> {
     let has_empty = |list: &CombinedList| match &list.source {
@@ -57,7 +45,7 @@ pub fn about_empty_words(lists: &[CombinedList]) -> Option<String> {
     None
 }
 
-/// Returns a warning if the command or the tag has text that only GNU parallel expands.
+/// Returns a warning if the command has text that only GNU parallel expands.
 pub fn about_text(work: &Work, command: &CommandArgs) -> Option<String> {
     let line = work.command.join(" ".as_ref());
     let bodies = functions_in(line.clone())
@@ -66,19 +54,14 @@ pub fn about_text(work: &Work, command: &CommandArgs) -> Option<String> {
     let text = bodies.chain([line]).collect::<Vec<_>>().join(" ".as_ref());
     let text = text.to_string_lossy();
 
-    about_variables(work, &text)
-        .or_else(|| about_home(work, command, &text))
-        .or_else(|| about_tag(work))
+    about_variables(work, &text).or_else(|| about_home(work, command, &text))
 }
 
 /// Returns a warning if `text`, the command and its functions, reads a variable that only GNU parallel sets.
 fn about_variables(work: &Work, text: &str) -> Option<String> {
     let slot_variable = Name::ProcessSlotVar.value(&work.options);
 
-    for (name, own) in [
-        ("PARALLEL_SEQ", "{#}"),
-        ("PARALLEL_JOBSLOT", "{%} or $WORKER_SLOT"),
-    ] {
+    for (name, own) in PARALLEL_VARIABLES {
         let is_set = text.contains(&format!("{name}="))
             || slot_variable.is_some_and(|variable| variable == name);
         if text.contains(name) && !is_set {
@@ -93,7 +76,7 @@ fn about_home(work: &Work, command: &CommandArgs, text: &str) -> Option<String> 
     // Collect the command's unquoted text, because a shell would not expand a quoted `~` either. If the command runs
     // without a shell, keep each argument only up to its first space, because the rest must have been quoted.
     let words = if work.runs_in_shell() {
-        without_quoted_text(text)
+        unquoted_text(text)
     } else {
         let words = work.command.iter().map(|word| word.to_string_lossy());
         let starts = words.filter_map(|word| Some(word.split(' ').next()?.to_owned()));
@@ -108,45 +91,6 @@ fn about_home(work: &Work, command: &CommandArgs, text: &str) -> Option<String> 
             | cut -d: -f6)".to_owned());
     }
     None
-}
-
-fn about_tag(work: &Work) -> Option<String> {
-    let tag = Name::Tagstring.value(&work.options)?.to_string_lossy();
-    if tag.contains("=}") {
-        return Some("`{= =}` in a tag is printed as it is".to_owned());
-    }
-    None
-}
-
-/// Returns the shell command `line` without its quoted text. Only the opening quote is left of a quoted string, and
-/// only the backslash of an escaped character.
-fn without_quoted_text(line: &str) -> String {
-    let mut unquoted = String::new();
-
-    let mut characters = line.chars();
-    while let Some(character) = characters.next() {
-        unquoted.push(character);
-        if character == '\\' {
-            characters.next();
-        } else if matches!(character, '\'' | '"') {
-            skip_past_closing_quote(&mut characters, character);
-        }
-    }
-
-    unquoted
-}
-
-fn skip_past_closing_quote(characters: &mut std::str::Chars<'_>, quote: char) {
-    while let Some(character) = characters.next() {
-        if character == quote {
-            return;
-        }
-
-        let escapes_next = character == '\\' && quote == '"';
-        if escapes_next {
-            characters.next();
-        }
-    }
 }
 
 /// Returns a warning if `-I`, `--lines` or `--colsep` makes a placeholder in `command` behave unlike in GNU parallel.
@@ -195,7 +139,7 @@ pub fn about_arguments(command: &CommandArgs) -> Option<String> {
 }
 
 impl Direct<'_> {
-    /// Returns a warning for a command such as `bash -c f {}`, whose script never reads the arguments after it.
+    /// Returns a warning for a command such as `bash -c f {}`, whose script names none of the arguments after it.
     fn script_without_input(&self) -> Option<String> {
         let at = (0..self.arguments.len()).find(|at| self.is_script(*at))?;
         let (script, rest) = self.arguments[at..].split_first()?;
@@ -213,7 +157,7 @@ impl Direct<'_> {
             return None;
         }
         Some(
-            "the script after -c never sees its input; leave out the shell and its -c, and write {} \
+            "the script after -c may never see its input; leave out the shell and its -c, and write {} \
              where the input belongs".to_owned())
     }
 

@@ -6,6 +6,7 @@ use super::{Origin, Session};
 use crate::run::client::{BrokerClient, given_url};
 use crate::run::line::call::CallOptions;
 use crate::run::line::command::replace_command;
+use crate::run::line::refusals;
 use crate::run::line::request::RunRequest;
 use crate::run::reporting::joblog;
 use crate::run::selection::select_job;
@@ -196,6 +197,7 @@ fn apply_options(
 
     work.check_transfer().map_err(unusable)?;
     let worker = CallOptions::recorded(&work).map_err(unusable)?.worker;
+    refusals::check_work(request, &work, &worker.command)?;
     announce(job, &work, report);
     if request.has_command()
         && let Some(warning) = worker.command.unreplaced_out_warning()

@@ -8,6 +8,7 @@ use super::{Origin, Session};
 use crate::run::client::BrokerClient;
 use crate::run::line::dry_run::print_commands;
 use crate::run::line::plan::Plan;
+use crate::run::line::refusals;
 use crate::run::line::request::RunRequest;
 use crate::run::reporting::joblog;
 use std::ffi::OsStr;
@@ -86,6 +87,9 @@ pub fn start(
 /// Checks the command line, and returns the record that a new job would get from it.
 pub fn prepare(request: &RunRequest, report: &Report) -> Result<(Plan, Record), Fault> {
     let plan = Plan::new(request).map_err(|text| Fault::new(Kind::Config, text))?;
+    refusals::check_workdir(request)?;
+    refusals::check_work(request, &plan.work, &plan.worker.command)?;
+
     for text in &plan.warnings {
         report.warn(text);
     }

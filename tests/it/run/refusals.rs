@@ -1,0 +1,238 @@
+use super::User;
+use crate::env::Terminal;
+
+/// Returns a user who has the files `a` and `b`, and their `list`.
+fn user_with_files() -> User {
+    let user = User::new();
+    user.write("a", "1\n");
+    user.write("b", "2\n");
+    user.write("list", "a\nb\n");
+    user
+}
+
+fn files(user: &User) -> String {
+    let listing = user.bash("find . -mindepth 1 | sort; cat a b list");
+    listing.expect(0).stdout
+}
+
+/// Returns the lines that the refusal of `arguments` suggests on a terminal.
+fn corrections(user: &User, arguments: &str) -> Vec<String> {
+    let script = format!(r#"exec "$0" {arguments}"#);
+    let command = user.wrapped(&["bash", "-c", &script], &user.command(""));
+    let (code, screen) = Terminal::run(&command, 400, 24).ended();
+    assert_eq!(code, 2, "{screen}");
+
+    let lines = screen.lines().filter(|line| line.starts_with("  worker "));
+    lines.map(|line| line.trim().to_owned()).collect()
+}
+
+#[test]
+fn a_wrong_line_neither_runs_nor_creates_anything_nor_shows_its_command() {
+    let user = user_with_files();
+    let before = files(&user);
+
+    for (line, error) in [
+        ("cp {} {out} KEY ::: a b", "with --output"),
+        ("'cat {} > \"{out}\"; : KEY' ::: a", "with --output"),
+        ("sh -c 'cat $1 > {out}' KEY {} ::: a", "with --output"),
+        ("'cp {} KEY$PARALLEL_SEQ' ::: a b", "write {#}"),
+        ("'cp {} \"KEY${PARALLEL_JOBSLOT}\"' ::: a b", "write {%}"),
+        (
+            "sh -c 'cp $0 KEY$PARALLEL_SEQ' ::: a",
+            "env PARALLEL_SEQ={#}",
+        ),
+        ("bash -c 'cat >> KEY' {} ::: a", "never sees its input"),
+        (
+            "nice sh -ec 'date; touch KEY' ::: a",
+            "never sees its input",
+        ),
+        ("echo KEY '>' {}.txt ::: a", "not a redirection"),
+        ("rm KEY {} '2>&1' ::: a", "not a redirection"),
+        ("rm -f KEY ::: \"$(cat list)\"", "several lines"),
+        ("-n 2 --stdin rm -f KEY {} :::: list", "the whole group"),
+        (
+            "rm KEY ::: a b --dry-run",
+            "--dry-run <COMMAND> ::: <INPUTS>",
+        ),
+        ("rm KEY ::: a -j4", "before the command"),
+        ("rm KEY ::: a --jobs=4", "before the command"),
+        ("rm KEY ::: a --help", "before the command"),
+        ("rm KEY :::: list -k", "-k <COMMAND> :::: list"),
+        ("cp {} KEY{1}.bak ::: a b", "write `{}`"),
+        ("sed -i -E 's/[a-z]{1}/KEY/' {} ::: a", "-I @@"),
+        ("-C , cp {1} KEY{-1} ::: a,b", "negative positions"),
+        ("--tagstring '{= s/a/b/ =}' rm KEY ::: a", "not supported"),
+        ("--joblog list rm KEY :::: list", "names the list"),
+        ("--joblog ./list rm KEY < list", "names the list"),
+        (
+            "--joblog list --file list rm KEY",
+            "--joblog list.joblog --file list",
+        ),
+        ("--joblog b rm KEY ::: a", "remove the file first"),
+        ("--resume --joblog b rm KEY ::: a", "remove the file first"),
+        ("--output '~/{}' cp KEY {out} ::: a", "--output ~/'{}'"),
+        ("--log-dir=~/logs rm KEY ::: a", "--log-dir ~/logs"),
+        ("--joblog '~/log' rm KEY ::: a", "--joblog ~/log"),
+        ("--wd '~/x' rm KEY ::: a", "--wd ~/x"),
+        ("--log-dir {.} rm KEY ::: a", "no placeholders"),
+        ("-S : --workdir {//} rm KEY ::: a", "no placeholders"),
+    ] {
+        let ended = user.bash(&format!("worker run --quiet {line}"));
+        let ended = ended.expect(2).says(error);
+        assert!(!ended.stderr.contains("KEY"), "{ended}");
+    }
+
+    assert_eq!(files(&user), before);
+    assert!(user.jobs().is_empty());
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_corrected_line_does_what_was_meant() {
+    for (line, check) in [
+        ("cp {} {out} ::: a b", "cmp b b.out"),
+        ("'cp {} part$PARALLEL_SEQ' ::: a b", "cmp b part2"),
+        ("'cat > part$PARALLEL_SEQ <' ::: a b", "cmp b part2"),
+        ("sh -c 'cp $0 part$PARALLEL_SEQ' ::: a b", "cmp b part2"),
+        ("bash -c 'cat >> seen' {} ::: a", "cmp a seen"),
+        ("echo 'a  b' '>' {}.txt ::: a", "grep 'a  b' a.txt"),
+        ("-n 2 --stdin rm -f {} :::: list", "[ ! -e a -a ! -e b ]"),
+        ("rm ::: a -j 1 --dry-run b", "[ -e a -a -e b ]"),
+        ("cp {} {1}.bak ::: a b", "cmp b b.bak"),
+        ("--joblog list rm :::: list", "grep 'rm b' list.joblog"),
+        ("--output='~/{}' cp {} {out} ::: a", "cmp a home/a"),
+    ] {
+        let user = user_with_files();
+        let corrected = &corrections(&user, &format!("run {line}"))[0];
+        user.bash(&format!("HOME=$PWD/home; {corrected} && {check}"))
+            .expect(0);
+    }
+
+    let user = user_with_files();
+    let as_text = &corrections(&user, "run sed -E 's/1{1}/x/' {} ::: a")[1];
+    assert_eq!(user.bash(as_text).expect(0).stdout, "x\n");
+}
+
+#[test]
+fn a_line_that_may_be_right_is_not_refused() {
+    let user = user_with_files();
+    user.write("-k", "");
+    user.write("x\ny", "");
+
+    for line in [
+        // The ways out that the refusals name.
+        r"'cp {} {out\}' ::: a",
+        "'cp {} part${PARALLEL_SEQ-}' ::: a",
+        "sh -c 'date # $0' ::: a",
+        r#""echo a '>' {}.txt" ::: a"#,
+        "-0 echo ::: \"$(cat list)\"",
+        "-n 2 --stdin 'echo \"$(cat)\"' ::: a b",
+        "-I @@ sed -E 's/a{1}/b/' @@ ::: a",
+        "--output './~/{}' cp {} {out} ::: a",
+        "echo <<< $'a\\n--dry-run'",
+        // Lines that only resemble a mistake.
+        "git commit -m 'fill {out} in' {} ::: a",
+        "\"python3 -c 'print(1, {out} )' {}\" ::: a",
+        "jq {out} {} ::: a",
+        "worker run --output @.x -I @ cp @ {out} ::: list",
+        "'PARALLEL_SEQ={#}; cp {} $PARALLEL_SEQ' ::: a",
+        "\"grep '\\$PARALLEL_SEQ' {}\" ::: a",
+        "sh -c 'for f; do wc $f; done' sh {} ::: a",
+        "bash -c '. ./lib.sh' bash {} ::: a",
+        "bash -c -- 'wc $1' bash {} ::: a",
+        "bash script -c config {} ::: a",
+        "ssh host sh -c 'cd x; wc' {} ::: a",
+        "--stdin sh -c cat {} ::: a",
+        "expr 5 '>' {}0 ::: 7",
+        "grep -A 1 '>' {}.fa ::: a",
+        "./compare 5 '>' {} ::: 7",
+        "sort ::: -n -r -u",
+        "sort ::: a b ::: '' -n",
+        "cc ::: plain -fPIC -0 -O2",
+        "wc -- ::: a -k",
+        "wc ::: x?y",
+        "grep -E '^[a-z]{2}$' {} ::: a",
+        "git diff @{-1} {1} {2} ::: a ::: b",
+        "-S host --workdir '~/x' true ::: a",
+        "-I _ --log-dir my_logs true ::: a",
+    ] {
+        user.bash(&format!("worker run --dry-run {line}")).expect(0);
+    }
+}
+
+#[test]
+fn a_job_log_replaces_only_a_job_log() {
+    let user = User::new();
+    for content in [
+        "",
+        "Seq\tHost\tSta\0\0\0\0",
+        "7\t:\t1.0\t0.1\t0\t0\t0\t0\ttrue x\n",
+    ] {
+        user.write("log", content);
+        user.worker("run --joblog log true ::: a").expect(0);
+        assert!(user.read("log").ends_with("\ttrue a\n"), "{content:?}");
+    }
+
+    user.write("out", "earlier\n");
+    user.bash("worker run --joblog /dev/stdout true ::: a >> out")
+        .expect(0);
+    assert!(user.read("out").starts_with("earlier\nSeq\t"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_corrected_command_is_checked_with_the_options_of_its_job() {
+    let user = user_with_files();
+    user.worker("run --retries 0 --colsep , false {1} ::: a,c")
+        .expect(1);
+    let resume = format!("run --resume {} --", user.latest_name());
+
+    user.worker(&format!("{resume} cp {{1}} {{out}}"))
+        .expect(2)
+        .says("with --output");
+    let ended = user.worker(&format!("{resume} echo {{1}} {{}}")).expect(0);
+    assert_eq!(ended.stdout, "a a,c\n");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_stored_command_keeps_its_meaning() {
+    let user = User::new();
+    user.worker("run --retries 0 cp {} FIRST ::: a").expect(1);
+    let name = user.latest_name();
+
+    // Release 1.2.0 stored such a command.
+    let edit = "sed -i 's/FIRST/{1}.bak/' $(find ../state -name record.json)";
+    user.bash(edit).expect(0);
+    user.write("a", "1\n");
+    user.write("b", "2\n");
+
+    user.worker(&format!("run --resume {name}")).expect(0);
+    assert_eq!(user.read("{1}.bak"), "1\n");
+    user.worker(&format!("run --resume -q {name} ::: b"))
+        .expect(0);
+    assert_eq!(user.read("{1}.bak"), "2\n");
+}
+
+#[test]
+fn a_plain_worker_and_new_task_refuse_the_same_mistakes() {
+    let user = user_with_files();
+    let before = files(&user);
+
+    let new_task = env!("CARGO_BIN_EXE_new_task");
+    for (program, line, error) in [
+        ("worker", "-- cp {} {out}", "--output {}.out -- <COMMAND>"),
+        ("worker", "-- cp {} {1}.bak", "write `{}`"),
+        ("worker", "-- sh -c gzip {}", "never sees its input"),
+        ("worker", "-- train --gpu {%} {}", "WORKER_SLOT"),
+        ("worker", "--log-dir '~/x' -- true", "--log-dir ~/x"),
+        ("worker", "-S : --workdir {//} -- true", "no placeholders"),
+        (new_task, "--wait --joblog a x", "remove the file first"),
+        (new_task, "--wait --output-dir '~/x' x", "--output-dir ~/x"),
+    ] {
+        let queue = crate::env::unique("refused");
+        let ended = user.bash(&format!("{program} --quiet -q {queue} {line}"));
+        ended.expect(2).says(error);
+    }
+    assert_eq!(files(&user), before);
+}
