@@ -30,8 +30,7 @@ pub use expand::Arguments;
 pub use hints::{literal_placeholder_hints, log_dir_hint};
 pub use line::{Evaluation, Line};
 pub use literal::{
-    has_literal_slot, has_placeholder_in_name, literal_first_value, negative_position,
-    writes_to_literal_out,
+    has_placeholder_in_name, literal_first_value, negative_position, writes_to_literal_out,
 };
 pub use output_name::{OUT_COLUMN, unreplaced_out_warning};
 pub use parse::{OutputTemplate, Syntax};

@@ -201,7 +201,7 @@ fn a_job_of_its_own_inputs_ends_without_a_watcher() {
 fn a_retry_waits_for_its_whole_backoff() {
     let user = User::new();
     let mut command = user.command("run --retries 1 --backoff 2s sh -c");
-    command.args(["date +%s%3N >> times; false", ":::", "a"]);
+    command.args(["date +%s%3N >> times; false # $0", ":::", "a"]);
     env::spawn(command).ended().expect(1);
     let times = fs::read_to_string(user.path("times")).unwrap();
     let times: Vec<u64> = times.lines().map(|it| it.parse().unwrap()).collect();
@@ -289,7 +289,11 @@ fn a_draining_worker_with_an_added_task_keeps_the_run_going() {
 fn a_success_whose_output_was_lost_does_not_count() {
     let user = User::new();
     let mut command = user.command("run --pass-url --retries 0 sh -c");
-    command.args(["[ ! -e fail ] && head -c 1000000 /dev/zero", ":::", "a"]);
+    command.args([
+        "[ ! -e fail ] && head -c 1000000 /dev/zero # $0",
+        ":::",
+        "a",
+    ]);
     command.stdout(Stdio::piped());
     let mut blocked = env::launch_reporting_stderr(&mut command);
     let name = env::wait_for("the job", || {

@@ -27,7 +27,7 @@ fn start(user: &User, options: &str, script: &str, inputs: &[&str]) -> env::Runn
 fn whole_lines_are_printed_while_the_task_runs() {
     here_and_on_a_host(|user, options| {
         let script =
-            "printf 'one\\ntw'; echo note >&2; until [ -e go ]; do sleep 0.02; done; echo o";
+            "printf 'one\\ntw'; echo note >&2; until [ -e go ]; do sleep 0.02; done; echo o # $0";
         let mut run = start(user, &format!("--lb {options}"), script, &["a"]);
         assert_eq!(run.line(), "one");
         run.message("note");
@@ -84,7 +84,7 @@ fn one_slot_on_a_terminal_is_live() {
 fn an_endless_line_needs_little_memory() {
     let user = User::new();
     let mut inner = user.command("run --lb --tag sh -c");
-    inner.args(["head -c 200000000 /dev/zero", ":::", "a"]);
+    inner.args(["head -c 200000000 /dev/zero # $0", ":::", "a"]);
     let command = user.wrapped(&["sh", "-c", r#"exec "$@" > /dev/null"#, "sh"], &inner);
     let (ended, peak_kib) = env::spawn(command).ended_with_peak();
     ended.expect(0);
@@ -95,7 +95,7 @@ fn an_endless_line_needs_little_memory() {
 #[ignore = "slow"]
 fn a_tag_precedes_each_line_and_stays_text() {
     here_and_on_a_host(|user, options| {
-        let script = "printf 'x\\ny'; echo z >&2";
+        let script = "printf 'x\\ny'; echo z >&2 # $0";
         let run = start(
             user,
             &format!("-k --tag {options}"),
@@ -164,7 +164,7 @@ fn a_reader_that_has_seen_enough_gets_one_line() {
 fn ctrl_z_suspends_the_commands_and_their_timeout() {
     here_and_on_a_host(|user, options| {
         // Without the subshell, dash uses vfork, and never shows as stopped if its child stops before exec.
-        let script = "echo $$ >> ran; until [ -e go ]; do (sleep 0.02); done";
+        let script = "echo $$ >> ran; until [ -e go ]; do (sleep 0.02); done # $0";
         let options = format!("--timeout 4s --retries 0 --heartbeat 1s {options}");
         let run = start(user, &options, script, &["a"]);
         let pid = env::wait_for("the task", || user.ran().parse::<u32>().ok());

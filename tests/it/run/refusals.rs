@@ -223,8 +223,6 @@ fn a_plain_worker_and_new_task_refuse_the_same_mistakes() {
     for (program, line, error) in [
         ("worker", "-- cp {} {out}", "--output {}.out -- <COMMAND>"),
         ("worker", "-- cp {} {1}.bak", "write `{}`"),
-        ("worker", "-- sh -c gzip {}", "never sees its input"),
-        ("worker", "-- train --gpu {%} {}", "WORKER_SLOT"),
         ("worker", "--log-dir '~/x' -- true", "--log-dir ~/x"),
         ("worker", "-S : --workdir {//} -- true", "no placeholders"),
         (new_task, "--wait --joblog a x", "remove the file first"),

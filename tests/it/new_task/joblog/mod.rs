@@ -47,7 +47,7 @@ fn each_row_records_the_outcome_of_its_task() {
     let options = ["--on-failure", "dead-letter", "--timeout", "3s"];
     let _worker = worker_with(broker, &admin.queue, &options, &sh(script));
     let file = Scratch::file("list", b"1\0\x32\0\x33\0\x34\0a\\b\tc\nd\xff\0");
-    let log = Scratch::file("log", "what was there before");
+    let log = Scratch::file("log", "9\t:\t1.0\t0.1\t0\t0\t0\t0\tof an earlier call\n");
     let sent_at = now();
     let arguments = ["-0", "-f", file.as_str(), "-k", "--joblog", log.as_str()];
     send_and_wait(broker, &admin.queue, &arguments)

@@ -1,7 +1,9 @@
 //! Refuses a command such as `sh -c 'gzip' {}`, whose script cannot see the input that follows it.
+//!
+//! A plain worker runs such a command, because the programs in the script may need only their task's ID or headers.
 
-use super::TypedLine;
 use crate::consume::CommandArgs;
+use crate::consume::refusals::TypedLine;
 use std::ffi::OsString;
 use wq_base::{Fault, Kind};
 use wq_job::record::work::functions_in;
