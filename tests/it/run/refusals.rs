@@ -74,6 +74,7 @@ fn a_wrong_line_neither_runs_nor_creates_anything_nor_shows_its_command() {
         ("--log-dir=~/logs rm KEY ::: a", "--log-dir ~/logs"),
         ("--joblog '~/log' rm KEY ::: a", "--joblog ~/log"),
         ("--wd '~/x' rm KEY ::: a", "--wd ~/x"),
+        ("-S 2/: --wd '~/x' rm KEY ::: a", "--wd ~/x"),
         ("--log-dir {.} rm KEY ::: a", "no placeholders"),
         ("-S : --workdir {//} rm KEY ::: a", "no placeholders"),
     ] {

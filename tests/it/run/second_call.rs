@@ -263,7 +263,8 @@ $ (worker run -I {} echo {name} < list; worker run 'echo {} | grep -v {name}' < 
 $ worker run --quiet true {name} < list 2>&1 | wc -c
 0
 $ worker run echo ::: a --dry-run 2>&1
-warning: …options of `worker run` go before the command…
+error: …put the option before the command:
+[exit 2]
 $ for words in retry failed list 'broker start'; do worker $words; done 2>&1 | grep tip
 …`worker run --resume`…
 …`worker dead`…
