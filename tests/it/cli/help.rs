@@ -38,7 +38,7 @@ fn every_exit_code_is_named() {
     let numbers = numbers.flat_map(|begin| code.split(begin).skip(1));
     let codes = numbers.filter_map(|rest| rest.split_once(')').map(|(number, _)| number));
     let codes: Vec<&str> = codes.filter(|code| code.parse::<u8>().is_ok()).collect();
-    assert_eq!(codes.len(), 9, "the codes of {code}");
+    assert_eq!(codes.len(), 10, "the codes of {code}");
     for name in COMMANDS {
         let section = section(name, "Exit status");
         for code in &codes {
