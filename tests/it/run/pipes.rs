@@ -39,6 +39,7 @@ fn no_further_command_starts_in_any_subshell() {
         "./fail | { sort > out; rm {}; }",
         "shopt -s lastpipe; ./fail | while read line; do :; done; rm {}",
         "(until [ -s out ]; do sleep 0.01; done; rm {}) & ./fail | sort > out & wait",
+        "./fail | sort > out & while :; do (until [ -s out ]; do sleep 0.01; done; rm {}) & sleep 0.005; done",
         "(./fail | ./fail | ./fail | cat; rm {}); rm {}",
         "{ ./fail | cat; } 2>/dev/null; rm {}",
     ] {

@@ -1,28 +1,31 @@
 # shellcheck shell=sh
 # The functions of a guarded script, for bash and sh. See mod.rs.
-_wq_shell=$$
 
-# Keeps `$?` and the options, and lets the guard outlive a failure. The argument becomes `$_`.
+# A guard calls these functions through variables, so that it does nothing in a shell that lacks them.
+# shellcheck disable=SC2034
+_wq_save=_wq_save _wq_restore=_wq_restore _wq_check=_wq_check
+
+# _wq_save NAME ANSWER HEAD: ANSWER is an exit code that is no failure. HEAD is 1 if `head` or the like follows.
 _wq_save() {
-    _wq_code=$? _wq_options=$-
+    _wq_name=$1 _wq_answer=$2 _wq_head=$3 _wq_options=$-
     set +ex
 }
 
 _wq_restore() {
     case $_wq_options in *e*) set -e ;; esac
     case $_wq_options in *x*) set -x ;; esac
-    return "$_wq_code"
 }
 
-# _wq_check CODE NAME ANSWER HEAD: ANSWER is an exit code that is no failure. HEAD is 1 if `head` or the like follows.
+# Ends the script if the exit code $1 is a failure.
 _wq_check() {
-    case $1 in 0 | 141 | "$3") return "$1" ;; esac
-    if [ "$4" = 1 ] && _wq_reader_leaves; then return "$1"; fi
+    case $1 in 0 | 141 | "$_wq_answer") return "$1" ;; esac
+    if [ "$_wq_head" = 1 ] && _wq_reader_leaves; then return "$1"; fi
+
     # A pipeline that has outlived its script cannot fail it any more.
     kill -0 $$ 2>/dev/null || return "$1"
 
     trap '' PIPE VTALRM
-    echo "\`$2\` has failed before a pipe, with exit code $1" >&2
+    echo "\`$_wq_name\` has failed before a pipe, with exit code $1" >&2
     _wq_end_script 2>/dev/null
     return "$1"
 }
@@ -42,18 +45,31 @@ _wq_reader_leaves() {
 # Ends the script's shell and all its subshells, but not their programs. Without /proc, it ends the process group.
 _wq_end_script() {
     set +fu
-    IFS=' ' _wq_shells=''
-    for _wq_path in /proc/[0-9]*; do _wq_add_shell "${_wq_path#/proc/}"; done
+    IFS=' ' _wq_seen=$$
 
-    # The script's shell comes first, even if it has become another program.
-    case "$_wq_shells " in " $$ "*) ;; *) kill -s VTALRM $$ ;; esac
-    # shellcheck disable=SC2086
-    kill -s VTALRM -- ${_wq_shells:--$$}
+    # The script's shell ends last, so that the subshells of its EXIT trap are spared. Until then it is stopped.
+    kill -s STOP $$
+    while _wq_find_subshells; do
+        # shellcheck disable=SC2086
+        kill -s VTALRM $_wq_found
+    done
+
+    kill -s VTALRM $$
+    # With /proc, the guard has at least found itself.
+    [ "$_wq_seen" != $$ ] || kill -s VTALRM -- -$$
+    kill -s CONT $$
 }
 
-# Adds the process $1 if it is a shell of this script. Its parent comes first, or the parent would see it end and go on.
-_wq_add_shell() {
-    case "$_wq_shells " in *" $1 "*) return ;; esac
+# Fails if there are no subshells besides those of earlier calls, which may have started new ones.
+_wq_find_subshells() {
+    _wq_found=''
+    for _wq_path in /proc/[0-9]*; do _wq_add_subshell "${_wq_path#/proc/}"; done
+    [ -n "$_wq_found" ]
+}
+
+# Adds the process $1 if it is a subshell of the script. Its parent comes first, or the parent would see it end and go on.
+_wq_add_subshell() {
+    case " $_wq_seen " in *" $1 "*) return ;; esac
     read -r _wq_line <"/proc/$1/stat" || return
 
     # The words are the process, its state, its parent, its group and its session.
@@ -63,8 +79,8 @@ _wq_add_shell() {
 
     read -r _wq_line <"/proc/$1/cmdline"
     case $_wq_line in *_wq_prelude*)
-        _wq_add_shell "$3"
-        _wq_shells="$_wq_shells $1"
+        _wq_add_subshell "$3"
+        _wq_seen="$_wq_seen $1" _wq_found="$_wq_found $1"
         ;;
     esac
 }

@@ -4,6 +4,7 @@
 //! pipelines inside it have producers of their own.
 
 use super::Dialect;
+use crate::line::findings::is_name;
 use crate::line::token::{Kind, Token};
 
 /// The keywords that a command or a pipeline follows.
@@ -40,6 +41,8 @@ pub(super) fn find(tokens: &[Token], dialect: Dialect) -> Vec<Producer<'_>> {
 #[derive(Default)]
 struct Level {
     is_case: bool,
+    /// Whether this is a `for` loop before its `do`, for which bash also accepts `{`.
+    awaits_body: bool,
     command: Command,
     /// The producers of the current pipeline, as the indexes of their first token and of their `|`.
     producers: Vec<(usize, usize)>,
@@ -141,6 +144,7 @@ impl<'a> Parser<'a> {
         if self.awaits_command() {
             self.set_command(Command::Begun(self.at - 1));
         }
+        self.skip_subscript(word);
         self.skip_pattern_or_array(word);
     }
 
@@ -159,13 +163,16 @@ impl<'a> Parser<'a> {
     fn read_keyword(&mut self, word: &Token) -> bool {
         let is_timed = self.dialect == Dialect::Bash && self.command() == Command::Awaited;
 
+        if word.is_one_of("do {") && self.begin_loop_body() {
+            return true;
+        }
+
         if word.is("{") {
             self.open(Command::Begun(self.at - 1));
         } else if word.is_one_of("if while until") {
             self.open(Command::OtherCompound);
         } else if word.is_one_of("for select") {
-            self.open(Command::OtherCompound);
-            self.read_loop_variable();
+            self.open_loop();
         } else if word.is("case") {
             self.open_case();
         } else if word.is_one_of("} fi done esac") {
@@ -186,12 +193,43 @@ impl<'a> Parser<'a> {
         true
     }
 
-    /// Reads the name after `for`. Unless `do` follows, the words up to the next operator are no command.
-    fn read_loop_variable(&mut self) {
+    /// Opens a `for` loop, and reads its variable. The words of its list are no command.
+    fn open_loop(&mut self) {
+        self.set_command(Command::OtherCompound);
+        self.levels.push(Level {
+            awaits_body: true,
+            ..Level::default()
+        });
+
         self.advance();
-        if !self.eat(|token| token.is("do")) {
+        if self.tokens.get(self.at).is_some_and(|token| token.is("in")) {
             self.set_command(Command::OtherWords);
         }
+    }
+
+    /// Returns whether a `for` loop has awaited its body.
+    fn begin_loop_body(&mut self) -> bool {
+        self.levels
+            .last_mut()
+            .is_some_and(|level| std::mem::take(&mut level.awaits_body))
+    }
+
+    /// Skips the rest of an assignment such as `a[i | 1]=x`, of which `word` is the start.
+    fn skip_subscript(&mut self, word: &Token) {
+        let text = word.text().unwrap_or_default();
+        let name_length = text.iter().take_while(|byte| is_name(**byte)).count();
+        if name_length == 0 || text.get(name_length) != Some(&b'[') || text.contains(&b']') {
+            return;
+        }
+
+        let ends_subscript = |token: &Token| {
+            let text = token.text().unwrap_or_default();
+            text.windows(2).any(|pair| pair == b"]=" || pair == b"]+")
+        };
+        let mut line = self.tokens[self.at..]
+            .iter()
+            .take_while(|token| !token.is_operator(b';') && !token.is_operator(b'\n'));
+        self.at += line.position(ends_subscript).unwrap_or(0);
     }
 
     /// Skips the parentheses that are a part of `word`, as in `a=(1 2)` and `@(a|b)`.

@@ -2,14 +2,18 @@
 
 use super::producers::INTRODUCERS;
 use crate::line::findings::is_name;
+use crate::line::scanner::tokenize;
 use crate::line::token::{Kind, Token};
 use memchr::memmem;
 
 /// The programs with which a script ends its own processes. A producer that it has killed has not failed.
 const KILLERS: &str = "kill pkill killall jobs";
 
-/// The commands that run their arguments.
-const RUNNERS: &str = "trap eval xargs sudo command builtin exec";
+/// The commands that run the program in their arguments.
+const WRAPPERS: &str = "xargs sudo command builtin exec";
+
+/// The programs that stop reading at the end of an archive, before a decompressor has checked it.
+const UNPACKERS: &str = "tar gtar bsdtar cpio pax";
 
 /// Whether a script looks after the exit codes in its pipelines itself, or would notice a guard.
 pub(super) fn minds_own_pipes(text: &[u8], lists: &[Vec<Token>]) -> bool {
@@ -21,21 +25,32 @@ pub(super) fn minds_own_pipes(text: &[u8], lists: &[Vec<Token>]) -> bool {
 }
 
 fn kills_or_traps_errors(words: &[&[u8]]) -> bool {
-    let Some((program, arguments)) = words.split_first() else {
-        return false;
-    };
-    let is_killer = |word: &[u8]| is_one_of(word, KILLERS);
+    match words {
+        [b"trap", b"--", code, signals @ ..] | [b"trap", code, signals @ ..] => {
+            signals
+                .iter()
+                .any(|signal| signal.eq_ignore_ascii_case(b"ERR"))
+                || has_killer(code)
+        }
+        [b"eval", code @ ..] => has_killer(&code.join(&b' ')),
+        _ => is_killer(words),
+    }
+}
 
-    let mut inner_words = arguments
+fn has_killer(code: &[u8]) -> bool {
+    let lists = tokenize(code).unwrap_or_default();
+    lists
         .iter()
-        .flat_map(|word| word.split(|byte| !is_name(*byte)));
-    let kills =
-        is_killer(file_name(program)) || is_one_of(program, RUNNERS) && inner_words.any(is_killer);
-    let traps_errors = *program == b"trap"
-        && arguments
-            .iter()
-            .any(|word| word.eq_ignore_ascii_case(b"ERR"));
-    kills || traps_errors
+        .flat_map(|list| commands(list))
+        .any(|words| is_killer(&words))
+}
+
+fn is_killer(words: &[&[u8]]) -> bool {
+    let is_before_program = |word: &[u8]| {
+        is_one_of(word, WRAPPERS) || word.starts_with(b"-") || word.iter().all(u8::is_ascii_digit)
+    };
+    let program = words.iter().find(|word| !is_before_program(word));
+    program.is_some_and(|program| is_one_of(file_name(program), KILLERS))
 }
 
 /// Returns the name by which an error refers to the producer `tokens`. It needs no escapes within single quotes.
@@ -67,12 +82,21 @@ pub(super) fn answers_with_1(tokens: &[Token]) -> bool {
 
 /// Whether one of the `readers` leaves as soon as it has its result, so that the rest of its input does not matter.
 pub(super) fn may_leave_early(readers: &[Token]) -> bool {
-    commands(readers).any(|words| {
-        let from_search = words.iter().skip_while(|word| !is_search(file_name(word)));
-        let mut options = from_search.take_while(|word| **word != b"--");
-        words.iter().any(|word| file_name(word) == b"head")
-            || options.any(|word| ends_search_early(word))
-    })
+    // A guard sees only that its own reader has left. An unpacker does that without any `head` after it.
+    let unpacks = |words: &[&[u8]]| {
+        words
+            .first()
+            .is_some_and(|program| is_one_of(file_name(program), UNPACKERS))
+    };
+
+    commands(readers)
+        .take_while(|words| !unpacks(words))
+        .any(|words| {
+            let from_search = words.iter().skip_while(|word| !is_search(file_name(word)));
+            let mut options = from_search.take_while(|word| **word != b"--");
+            words.iter().any(|word| file_name(word) == b"head")
+                || options.any(|word| ends_search_early(word))
+        })
 }
 
 /// Whether `word` is or has grep's option `-q` or `-m`.

@@ -51,7 +51,7 @@ const PORTABLE: [&str; 37] = [
     "set -eu; false && :; echo $? | cat; P | cat",
 ];
 
-const ONLY_BASH: [&str; 13] = [
+const ONLY_BASH: [&str; 15] = [
     "P |& cat",
     "(P) |& cat",
     "TIMEFORMAT=; time -p P | cat",
@@ -63,6 +63,8 @@ const ONLY_BASH: [&str; 13] = [
     "shopt -s extglob\nP @(a|b) !(*) | cat",
     "for ((i = 0; i < 1; i++)) do P | cat; done",
     "case a in a) :;& b|c) :;;& a|d) P | cat;; esac",
+    "for a in 1; { P | cat; } | cat",
+    "a[1 | 2]=x; a[4|1]+=y; echo ${!a[*]}; P | cat",
     "cat <(P | cat)",
     "echo a b; echo $_ | cat; P | cat",
 ];
@@ -165,6 +167,7 @@ fn some_exit_codes_are_no_failures() {
         ("(echo a; exit 3) | head -n 2", true),
         ("(echo a; exit 3) | sed 1q; : | head", true),
         ("(echo a; exit 3) | sed 1q", true),
+        ("(tar cf - /dev/null; exit 3) | tar tf - | head", true),
         ("{ false || true; } | cat", false),
         ("for a in 1; do false; done | cat; : | cat", false),
         ("set -u; echo $unset | cat", true),
@@ -187,6 +190,7 @@ fn a_script_that_minds_its_pipes_gets_no_guards() {
         "kill %1",
         "if true; then /bin/kill $!; fi",
         "trap 'kill $(jobs -p)' EXIT",
+        "echo 1 | xargs -n 1 kill",
         "wait $(jobs -p)",
         "trap 'echo failed' ERR",
     ] {
@@ -196,7 +200,8 @@ fn a_script_that_minds_its_pipes_gets_no_guards() {
         "grep kill log",
         "mkdir jobs",
         "echo ERR",
-        "trap 'rm tmp' EXIT",
+        "trap 'rm jobs' EXIT",
+        "xargs make --jobs=2",
     ] {
         assert!(is_guarded(start), "{start}");
     }
@@ -220,6 +225,19 @@ fn an_exported_function_has_guards_only_in_the_script_itself() {
         (nested.stdout.trim_ascii(), &nested.stderr[..]),
         (&b"0"[..], &b""[..])
     );
+}
+
+#[test]
+fn a_function_of_the_script_works_in_another_shell() {
+    let function = "f() { set -e; false && :; echo $? data | cat; }";
+    for call in ["export -f f; bash -c f", r#"bash -c "$(declare -f f); f""#] {
+        let output = run(Dialect::Bash, &format!("{function}; {call}"), &[]);
+        assert_eq!(
+            (&output.stdout[..], &output.stderr[..]),
+            (&b"1 data\n"[..], &b""[..]),
+            "{call}"
+        );
+    }
 }
 
 #[test]
