@@ -61,6 +61,9 @@ const QUOTED_CSV: Term = Term(
 const FILE_AS_OPTION: &str = "the command would take this file for an option; write `./{}` for `{}`, or `-- {}` if \
     the command accepts that";
 
+const INPUT_AS_OPTION: &str = "a placeholder's value begins with a dash, so the command may take it for an option; for a \
+    file name, write `./{}`, or `-- {}` if the command accepts that";
+
 const NEEDS_FIELDS: &str = "is a placeholder only with --fields, so the command gets it as it is; add that option, or \
     `-I {}` if the braces are meant literally";
 
@@ -172,12 +175,15 @@ fn run(
     read_delay: Duration,
 ) -> Result<RunOutput, CannotRun> {
     let command = slot.command();
-    if command
-        .inputs_like_options(job)
+    let like_options = command.inputs_like_options(job);
+    if like_options
         .iter()
         .any(|input| is_file_with_dash(input, paths))
     {
         return Ok(ExitStatus::Impossible(FILE_AS_OPTION.to_owned()).into());
+    }
+    if !like_options.is_empty() {
+        slot.warn_once(INPUT_AS_OPTION);
     }
 
     let body = &job.task.body[..];
@@ -198,7 +204,7 @@ fn run(
     };
     let started = Instant::now();
 
-    let (written, deadline) =
+    let (written, mut deadline) =
         exchange_until_exit(slot, &mut child, body, buffer, &mut capture, read_delay);
     let unread = child.unread_input();
 
@@ -206,15 +212,17 @@ fn run(
     // an exit from counting as a success.
     slot.allow_stop_signal_to_arrive(&child, started.elapsed());
     let group = child.pid();
+    let timed_out = deadline.timed_out();
     if command.is_shell_line() {
         remaining::await_processes(slot, group, || {
-            read_or_pause(&mut child, buffer, &mut capture)
+            read_or_pause(&mut child, buffer, &mut capture);
+            deadline.enforce(slot.control());
         });
     }
 
     let status = child.reap(slot.control());
     read_late_output(slot, child, buffer, &mut capture);
-    let mut run = capture.finish(deadline.timed_out().unwrap_or(status));
+    let mut run = capture.finish(timed_out.unwrap_or(status));
     if command.is_shell_line() {
         guards::explain(&mut run.outcome);
     }

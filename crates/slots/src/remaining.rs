@@ -19,8 +19,8 @@ const NOTICE_AFTER: Duration = Duration::from_secs(1);
 const WAITING: &str =
     "a shell line was ended; waiting for the remaining processes, as --kill-after allows";
 
-/// Waits for the processes of the exited but unreaped `shell`, if it was ended early. `step` reads their output and
-/// waits briefly. The processes that are still there afterwards get KILL when the shell is reaped.
+/// Waits for the processes of the exited but unreaped `shell`, if it was ended early. `step` reads their output,
+/// waits briefly, and enforces `--timeout`. The processes that are still there afterwards get KILL when the shell is reaped.
 pub(super) fn await_processes(slot: &Slot, shell: Pid, mut step: impl FnMut()) {
     let control = slot.control();
 

@@ -91,3 +91,21 @@ fn a_missing_program_still_ends_the_job_early_and_loses_nothing() {
         .expect(0);
     assert_eq!(user.ran(), "a b c d e");
 }
+
+#[test]
+fn a_summary_names_retries_only_if_they_were_off_by_default() {
+    let user = User::new();
+    for (options, is_named) in [
+        ("", true),
+        ("--quiet", true),
+        ("--retries 0", false),
+        ("--halt 1", false),
+    ] {
+        let ended = user.worker(&format!("run {options} false ::: a")).expect(1);
+        assert_eq!(
+            ended.stderr.contains("add --retries 3"),
+            is_named,
+            "{ended}"
+        );
+    }
+}

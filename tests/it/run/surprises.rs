@@ -47,7 +47,7 @@ fn a_name_that_another_shell_would_split_gets_a_warning() {
 #[ignore = "slow"]
 fn a_command_that_is_taken_for_a_program_gets_a_warning() {
     check(&[
-        ("'{} | cat' ::: 'echo a' 'echo b'", "is not a program"),
+        ("'{} || true' ::: 'echo a' 'echo b'", "is not a program"),
         ("--body-as-code 'eval {} | grep -x a' ::: 'echo a'", ""),
         ("'{} | cat' ::: pwd", ""),
     ]);

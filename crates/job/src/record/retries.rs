@@ -48,17 +48,21 @@ fn asks_for_retries(option: &GivenOption) -> bool {
 /// Whether `command` makes its output only to mark that other commands have done their work.
 fn has_only_marker(command: &str) -> bool {
     let parts = command.split([';', '&', '|', '(', '\n']);
-    let mut writers = parts.filter(|part| part.contains("{out}")).peekable();
+    let mut writers = parts.filter(|part| part.contains("{out")).peekable();
     writers.peek().is_some() && writers.all(makes_marker)
 }
 
 fn makes_marker(command: &str) -> bool {
     let mut words = command.split_whitespace();
-    match words.find(|word| !["{", "then", "else"].contains(word)) {
-        Some("touch" | ":" | "true" | "date") => true,
-        Some("echo") => !command.contains(['$', '`']),
-        Some(word) => word.starts_with('>') && words.all(|word| word.contains("{out}")),
-        None => false,
+    let Some(first) = words.find(|word| !["{", "then", "else"].contains(word)) else {
+        return false;
+    };
+
+    // The program may have a path, or stand at the end of `"$(…)"`.
+    match first.trim_end_matches([')', '"']).rsplit('/').next() {
+        Some("touch" | "mkdir" | ":" | "true" | "date" | "hostname") => true,
+        Some("echo" | "printf") => !command.replace("$?", "").contains(['$', '`']),
+        _ => first.starts_with('>') && words.all(|word| word.contains("{out}")),
     }
 }
 
@@ -107,6 +111,7 @@ mod tests {
             "echo $(fetch {}) > {out}",
             "page=$(fetch {}); echo \"$page\" > {out}",
             "> {out} sort {}",
+            "mkdir {out} && split {} {out}/part",
         ] {
             assert!(retries("--output=x", command), "{command}");
         }
@@ -114,6 +119,8 @@ mod tests {
             "import {} && touch {out}",
             "if import {}; then : > {out}; fi",
             "import {} && > {out}",
+            "import {} && /usr/bin/touch {out}",
+            "import {} && echo \"$(date)\" > {out}",
             "import {} && echo ok > {out}",
             "sh -c import \"$1\" && touch \"$2\" sh {} {out}",
         ] {

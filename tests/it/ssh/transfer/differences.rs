@@ -50,11 +50,11 @@ fn a_success_that_has_missed_a_file_fails_at_once_with_the_way_out() {
 
     for (arguments, remedy) in [
         (
-            "--output {}.n 'grep -f patterns {} | wc -l > {out}'",
+            "--output {}.n '{ grep -f patterns {} || true; } | wc -l > {out}'",
             "add --basefile patterns",
         ),
         (
-            "'cat {} {.}.extra | wc -l; seq 100000 >&2'",
+            "'cat {} {.}.extra; seq 100000 >&2'",
             "add --transferfile '{.}.extra'",
         ),
     ] {
@@ -254,9 +254,9 @@ fn a_program_that_cannot_start_ends_the_job() {
 #[ignore = "slow"]
 fn an_uncertain_complaint_about_a_file_causes_one_warning() {
     for arguments in [
-        "'cd {} && cat notes | wc -l' ::: a b",
-        "'cd {//}; cat notes | wc -l' ::: a/x b/x",
-        "'cat {}*.fq | wc -l' ::: s t",
+        "'cd {} && cat notes; true' ::: a b",
+        "'cd {//}; cat notes; true' ::: a/x b/x",
+        "'cat {}*.fq; true' ::: s t",
     ] {
         let script = format!("mkdir a b; touch notes a/x b/x s1.fq; run --quiet {arguments}");
         let ended = shell(&User::new(), &script).expect(0);

@@ -46,7 +46,7 @@ impl BrokerOptions {
 pub struct CallOptions {
     pub worker: WorkerArgs,
     pub run: RunOptions,
-    /// Whether a failed input is retried although the user has not asked for that.
+    /// Whether the user has left it to the defaults what happens to a failed input.
     pub has_default_retries: bool,
 }
 
@@ -105,9 +105,7 @@ impl CallOptions {
         Ok(Self {
             worker,
             run,
-            has_default_retries: work.retries_by_default()
-                && !work.has(Name::Retries)
-                && !work.has(Name::OnFailure),
+            has_default_retries: !work.has(Name::Retries) && !work.has(Name::OnFailure),
         })
     }
 
