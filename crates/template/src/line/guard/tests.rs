@@ -170,6 +170,7 @@ fn some_exit_codes_are_no_failures() {
         ("(tar cf - /dev/null; exit 3) | tar tf - | head", true),
         ("{ false || true; } | cat", false),
         ("for a in 1; do false; done | cat; : | cat", false),
+        ("echo a > missing/file | cat", true),
         ("set -u; echo $unset | cat", true),
         ("set -e; { false; true; } | cat", true),
         ("trap 'exit 0' EXIT; false | cat", true),
