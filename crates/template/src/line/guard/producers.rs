@@ -118,7 +118,7 @@ impl<'a> Parser<'a> {
         match token.kind {
             Kind::Word { .. } => self.read_word(token),
             Kind::Redirection if self.awaits_command() => {
-                self.set_command(Command::Begun(self.at - 1))
+                self.set_command(Command::Begun(self.at - 1));
             }
             Kind::Redirection => {}
             Kind::Arithmetic => self.set_command(Command::OtherCompound),
