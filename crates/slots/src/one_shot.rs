@@ -58,8 +58,8 @@ const QUOTED_CSV: Term = Term(
     "an input looks like CSV with quotes, which --colsep does not interpret; read the file with `worker run --csv FILE`",
 );
 
-const FILE_AS_OPTION: &str = "the command would take this file for an option; write `./{}` for `{}`, or `-- {}` if \
-    the command accepts that";
+const FILE_AS_OPTION: &str = "the command would take this file for an option; write `./{}` wherever the input is an \
+    argument, or `-- {}` if the command accepts that";
 
 const INPUT_AS_OPTION: &str = "a placeholder's value begins with a dash, so the command may take it for an option; for a \
     file name, write `./{}`, or `-- {}` if the command accepts that";

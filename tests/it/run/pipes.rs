@@ -20,7 +20,7 @@ fn the_error_names_the_program_and_a_way_out_that_works() {
     let failed = user
         .bash("worker run './fail {} |& sort > out && rm {}' ::: data")
         .expect(1);
-    failed.says("`./fail` has failed before a pipe, with exit code 3 (to allow that: { ./fail … || true; } | …)");
+    failed.says("`./fail` has failed before a pipe, with exit code 3 (if that is harmless, write: { ./fail … || true; } | …)");
     assert!(user.path("data").exists());
 
     user.bash("worker run '{ ./fail {} || true; } | sort > out && rm {}' ::: data")

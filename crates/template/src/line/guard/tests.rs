@@ -258,7 +258,7 @@ fn the_reason_names_the_program_and_leaves_its_own_error() {
 
     assert_eq!(
         take_pipe_failure(&mut stderr),
-        "`sh` has failed before a pipe, with exit code 4 (to allow that: { sh … || true; } | …)"
+        "`sh` has failed before a pipe, with exit code 4 (if that is harmless, write: { sh … || true; } | …)"
     );
     assert_eq!(stderr, b"oops");
 }
