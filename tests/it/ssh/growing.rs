@@ -273,6 +273,20 @@ fn files_that_no_host_shares_are_not_done() {
 
 #[test]
 #[ignore = "needs sshd"]
+fn an_older_output_here_does_not_stand_for_one_that_stays_on_a_host() {
+    let Some(hosts) = hosts_with_an_unshared_disk() else {
+        return;
+    };
+    hosts.write("work/go.a", "");
+    hosts.write("work/go.b", "");
+    start_gated_job(&hosts, "-S a").ended().expect(0);
+
+    let refreshed = start_gated_job(&hosts, "-S b --force").ended().expect(75);
+    refreshed.says("0 done, 2 left");
+}
+
+#[test]
+#[ignore = "needs sshd"]
 fn under_workdir_files_that_no_host_shares_count_with_a_warning() {
     let Some(hosts) = hosts_with_an_unshared_disk() else {
         return;

@@ -8,6 +8,7 @@ use crate::core::{Input, TaskEvent};
 use crate::inbox::Outbox;
 use crossbeam_channel::Receiver;
 use std::collections::{HashMap, VecDeque};
+use std::time::UNIX_EPOCH;
 use wq_amqp::AckToken;
 use wq_queue::task::Batches;
 use wq_slots::sink::{
@@ -290,9 +291,15 @@ impl<'a> Outcomes<'a> {
         };
 
         let path = self.config.output.as_ref()?.path(job.task.item()).ok()?;
+        let modified = path
+            .symlink_metadata()
+            .and_then(|metadata| metadata.modified());
         Some(StoredFile {
             host: host.to_owned(),
             path: path.into_os_string().into_encoded_bytes(),
+            modified: modified
+                .ok()
+                .and_then(|time| time.duration_since(UNIX_EPOCH).ok()),
         })
     }
 

@@ -9,11 +9,12 @@ use crate::store::Job;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::mem;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
 use wq_base::output::Report;
 use wq_base::{counted, escape};
 use wq_ledger::Ledger;
@@ -42,8 +43,8 @@ pub struct MissingFiles {
 
 #[derive(Clone, Default)]
 struct OfHost {
-    /// The paths of the missing files whose inputs count as done, by the positions of those inputs.
-    done: BTreeMap<u64, Vec<u8>>,
+    /// The missing files whose inputs count as done, by the positions of those inputs.
+    done: BTreeMap<u64, StoredFile>,
     /// The number of inputs whose success was revoked.
     revoked: u64,
 }
@@ -78,7 +79,7 @@ impl Arrivals {
             arrivals.remembered.insert(position);
 
             // A file that is here by now says nothing about its host, because the user may have fetched it.
-            if ledger.has_succeeded(position) && !exists(&arrivals.local_path(&file.path)) {
+            if ledger.has_succeeded(position) && !arrivals.is_here(&file) {
                 arrivals.missing.add(position, &file);
                 arrivals.missing.first.get_or_insert(file);
             }
@@ -140,7 +141,7 @@ impl Arrivals {
         for (host, files) in &mut by_host {
             if !files.done.is_empty() && self.expects_files_of(host) {
                 // On a slow share, a file may have arrived since the first look.
-                files.done.retain(|_, path| !exists(&self.local_path(path)));
+                files.done.retain(|_, file| !self.is_here(file));
 
                 files.revoked += files.done.len() as u64;
                 positions.extend(mem::take(&mut files.done).into_keys());
@@ -154,19 +155,39 @@ impl Arrivals {
 
     /// Returns whether `file` is on this machine, and remembers what that says about its host.
     fn look_for(&mut self, file: &StoredFile) -> bool {
-        let path = self.local_path(&file.path);
-        if !exists(&path) {
+        if !self.is_here(file) {
             self.missing.first.get_or_insert_with(|| file.clone());
             return false;
         }
 
         // An older file may be a copy that the user has fetched from a host that shares nothing.
+        let path = self.local_path(&file.path);
         let is_known = self.sharing_hosts.contains(&file.host);
         if !is_known && has_changed_since(&path, self.job.record.started_ms) {
             self.sharing_hosts.insert(file.host.clone());
             AddedWorkers::of(&self.job).add_sharing_host(&file.host);
         }
         true
+    }
+
+    /// Whether `file` is on this machine, even if a network file system has cached something else.
+    fn is_here(&self, file: &StoredFile) -> bool {
+        let path = self.local_path(&file.path);
+        let is_current = || {
+            path.symlink_metadata()
+                .is_ok_and(|metadata| !is_older(&metadata, file))
+        };
+        if is_current() {
+            return true;
+        }
+
+        // Opening a directory makes NFS ask the server whether it has changed, and then drop what it knows of its entries.
+        // The missing entry may be one of the directories, so begin at the top.
+        let directories: Vec<_> = path.ancestors().skip(1).collect();
+        for directory in directories.into_iter().rev() {
+            let _ = File::open(directory.join("."));
+        }
+        is_current()
     }
 
     fn local_path(&self, path: &[u8]) -> PathBuf {
@@ -190,7 +211,7 @@ impl Arrivals {
 impl MissingFiles {
     fn add(&mut self, position: u64, file: &StoredFile) {
         let files = self.by_host.entry(file.host.clone()).or_default();
-        files.done.insert(position, file.path.clone());
+        files.done.insert(position, file.clone());
     }
 
     fn contains(&self, position: u64) -> bool {
@@ -262,25 +283,27 @@ fn has_changed_since(path: &Path, start_ms: u64) -> bool {
         .saturating_mul(1000)
         .saturating_add(nanoseconds / 1_000_000);
 
-    let tolerance_ms = if nanoseconds == 0 {
+    changed_ms >= start_ms.saturating_sub(tick_ms(nanoseconds))
+}
+
+/// Whether the `local` file is an earlier output in the place of the host's `file`. A shared file has the same time on both
+/// machines, whatever their clocks say.
+fn is_older(local: &Metadata, file: &StoredFile) -> bool {
+    let local = local
+        .modified()
+        .ok()
+        .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    let Some((local, of_host)) = local.zip(file.modified) else {
+        return false;
+    };
+    local + Duration::from_millis(tick_ms(local.subsec_nanos().into())) < of_host
+}
+
+/// Returns how far a file's time with these `nanoseconds` may lag behind the clock, in milliseconds.
+fn tick_ms(nanoseconds: u64) -> u64 {
+    if nanoseconds == 0 {
         COARSE_CLOCK_TICK_MS
     } else {
         CLOCK_TICK_MS
-    };
-    changed_ms >= start_ms.saturating_sub(tolerance_ms)
-}
-
-/// Whether there is a file at `path`, even if a network file system has cached that there is none.
-fn exists(path: &Path) -> bool {
-    if path.symlink_metadata().is_ok() {
-        return true;
     }
-
-    // Opening a directory makes NFS ask the server whether it has changed, and then drop what it knows of its entries.
-    // The missing entry may be one of the directories, so begin at the top.
-    let directories: Vec<_> = path.ancestors().skip(1).collect();
-    for directory in directories.into_iter().rev() {
-        let _ = File::open(directory.join("."));
-    }
-    path.symlink_metadata().is_ok()
 }

@@ -89,6 +89,9 @@ pub struct StoredFile {
     pub host: String,
     /// The file's path, which starts at the commands' working directory if it is relative.
     pub path: Vec<u8>,
+    /// When the file was last modified, after the start of 1970.
+    #[serde(default)]
+    pub modified: Option<Duration>,
 }
 
 /// In which cases a task's output is printed line by line while it runs, instead of when it ends.
