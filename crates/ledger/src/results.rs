@@ -16,7 +16,7 @@ pub struct ResultFiles {
 
 /// The results, with their files open. A file that is opened later misses an error that another process has seen.
 pub(crate) struct OpenResults {
-    file_system: Option<PathBuf>,
+    file_system: Option<(PathBuf, File)>,
     stdout: Option<File>,
     files: Vec<(PathBuf, File)>,
 }
@@ -35,8 +35,14 @@ impl OpenResults {
         let paths = results.files.into_iter().filter(|path| path.is_file());
         let files = paths.filter_map(|path| File::open(&path).ok().map(|file| (path, file)));
 
+        // It is no error if only the remote hosts have the directory.
+        let file_system = results.file_system.and_then(|path| {
+            let directory = File::open(path.join(".")).ok()?;
+            Some((path, directory))
+        });
+
         Self {
-            file_system: results.file_system,
+            file_system,
             stdout: stdout_file(),
             files: files.collect(),
         }
@@ -48,7 +54,9 @@ impl OpenResults {
 
     pub(crate) fn sync_file_system(&self) -> Result<(), SyncFailure> {
         match &self.file_system {
-            Some(path) => sync_file_system(path).map_err(|error| SyncFailure::of(path, &error)),
+            Some((path, directory)) => {
+                sync_file_system(directory).map_err(|error| SyncFailure::of(path, &error))
+            }
             None => Ok(()),
         }
     }
@@ -64,14 +72,11 @@ impl OpenResults {
     }
 }
 
-/// Fails only if data was lost. It is no error if only the remote hosts have `directory`, or if a sandbox forbids the call.
+/// Fails only if data was lost. It is no error if a sandbox forbids the call.
 #[cfg(target_os = "linux")]
-fn sync_file_system(directory: &Path) -> io::Result<()> {
+fn sync_file_system(directory: &File) -> io::Result<()> {
     use rustix::io::Errno;
 
-    let Ok(directory) = File::open(directory.join(".")) else {
-        return Ok(());
-    };
     match rustix::fs::syncfs(directory) {
         Err(error @ (Errno::IO | Errno::NOSPC | Errno::DQUOT)) => Err(error.into()),
         _ => Ok(()),
@@ -80,7 +85,7 @@ fn sync_file_system(directory: &Path) -> io::Result<()> {
 
 #[cfg(not(target_os = "linux"))]
 #[allow(clippy::unnecessary_wraps, reason = "only Linux has `syncfs`")]
-fn sync_file_system(_directory: &Path) -> io::Result<()> {
+fn sync_file_system(_directory: &File) -> io::Result<()> {
     Ok(())
 }
 

@@ -42,11 +42,13 @@ fn inputs_whose_stdout_is_not_synced_run_again_and_print_once() {
 fn a_failed_sync_of_another_result_or_of_the_ledger_leaves_the_inputs_unfinished() {
     for path in ["log", ".", "../state/work-queue/jobs/*/*/ledger"] {
         let user = User::new();
-        let script = format!("broken {path} error=EIO a b; echo $?; rm ran; job a b; echo $?");
+        let script =
+            format!("broken {path} error=EIO a b; echo $?; rm ran; job a b; echo $? $(cat out)");
         let ended = with_job(&user, &script);
 
-        assert_eq!(ended.stdout, "74\n0\n", "{path}: {ended}");
+        assert_eq!(ended.stdout, "74\n0 row a row b\n", "{path}: {ended}");
         assert_eq!(user.ran(), "b", "{path}: {ended}");
+        ended.says("row b");
     }
 }
 

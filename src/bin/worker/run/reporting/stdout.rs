@@ -61,6 +61,14 @@ pub fn size() -> Option<u64> {
     Some(stdout_file()?.metadata().ok()?.len())
 }
 
+/// Copies the file of stdout to stderr, from the position `start` on.
+pub fn copy_to_stderr(start: u64) -> io::Result<()> {
+    // Stdout itself is open only for writing.
+    let mut file = File::open("/dev/stdout")?;
+    file.seek(SeekFrom::Start(start))?;
+    io::copy(&mut file, &mut Blocking(io::stderr())).map(drop)
+}
+
 /// Cuts stdout back to `kept_size`, unless anything but outputs has been written to it since it had its `initial_size`.
 pub fn take_back_since(initial_size: u64, kept_size: u64) {
     let expected_size = initial_size + PRINTED.load(Ordering::Relaxed);

@@ -303,7 +303,7 @@ impl State {
         self.print_due()
     }
 
-    /// Drops the successes that the journal has lost through the `failure`, and their output if stdout has failed.
+    /// Drops the successes that the journal has lost through the `failure`, and their output if that is safe.
     pub(super) fn forget_unsynced(&mut self, failure: &SyncFailure) {
         let successes = |totals: Totals| totals.inputs.done + totals.added.done;
         if let Ok(stored) = self.job.read_ledger() {
@@ -312,11 +312,13 @@ impl State {
             self.ledger = stored;
         }
 
-        // Intact output stays, because a second run of its command may be unable to print it again.
+        // A second run of a command may be unable to print its output again. So intact output stays, unless the file must
+        // get each output only once, and stderr has got a copy.
         let safe_size = self.journal.safe_stdout_size();
-        if let Some(initial_size) = self.initial_stdout_size
-            && failure.is_of_stdout()
-        {
+        let is_expendable = failure.is_of_stdout()
+            || self.failed_output == FailedOutput::Stderr
+                && stdout::copy_to_stderr(safe_size).is_ok();
+        if is_expendable && let Some(initial_size) = self.initial_stdout_size {
             stdout::take_back_since(initial_size, safe_size);
         }
         self.observed.has_unsynced_output = stdout::size().is_some_and(|size| size > safe_size);
