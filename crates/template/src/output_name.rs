@@ -19,8 +19,9 @@ const OUT_WITHOUT_OUTPUT: &str = "without --output, `{out}` is plain text, so ev
     file called `{out}`; name each input's file with --output, as in: --output {}.out";
 
 /// Programs for which an argument `{out}` is text or code.
-const TEXT_PROGRAMS: [&str; 11] = [
-    "echo", "printf", "jq", "gojq", "yq", "awk", "gawk", "grep", "egrep", "rg", "sed",
+const TEXT_PROGRAMS: [&str; 13] = [
+    "echo", "printf", "jq", "gojq", "yq", "awk", "gawk", "grep", "egrep", "fgrep", "zgrep", "rg",
+    "sed",
 ];
 
 /// Returns a warning if `command` seems to use `{out}` as a file, although `syntax` has no such placeholder.

@@ -47,6 +47,7 @@ fn a_wrong_line_neither_runs_nor_creates_anything_nor_shows_its_command() {
             "never sees its input",
         ),
         ("echo KEY '>' {}.txt ::: a", "not a redirection"),
+        ("echo KEY '>' {//}/{/.} ::: a", "not a redirection"),
         ("rm KEY {} '2>&1' ::: a", "not a redirection"),
         ("rm -f KEY ::: \"$(cat list)\"", "several lines"),
         ("-n 2 --stdin rm -f KEY {} :::: list", "the whole group"),
@@ -132,6 +133,9 @@ fn a_line_that_may_be_right_is_not_refused() {
         "--output './~/{}' cp {} {out} ::: a",
         "echo <<< $'a\\n--dry-run'",
         // Lines that only resemble a mistake.
+        "echo {1} {2} ::: \"$(cat list)\" :::: list",
+        "echo HEAD@{1} {} ::: a",
+        r#"'[ -z "$PARALLEL_SEQ" ] && echo {}' ::: a"#,
         "git commit -m 'fill {out} in' {} ::: a",
         "\"python3 -c 'print(1, {out} )' {}\" ::: a",
         "jq {out} {} ::: a",
@@ -178,6 +182,12 @@ fn a_job_log_replaces_only_a_job_log() {
     user.bash("worker run --joblog /dev/stdout true ::: a >> out")
         .expect(0);
     assert!(user.read("out").starts_with("earlier\nSeq\t"));
+
+    let resume =
+        |inputs| format!("worker run --resume --joblog /dev/fd/4 true ::: {inputs} 4>> own");
+    user.bash(&format!("{} && {}", resume("a"), resume("a b")))
+        .expect(0);
+    assert_eq!(user.read("own").matches("Seq").count(), 1);
 }
 
 #[test]
