@@ -283,7 +283,7 @@ fn a_run_and_its_broker_come_through_a_full_disk() {
 
     // The retries need a new delay queue, whose files the broker cannot write.
     let script = r"mkdir disk; mount -t tmpfs -o size=120m none disk; trap 'worker broker stop; cat errors >&2' EXIT
-        worker run 'touch started; until [ -e go ]; do sleep 0.05; done; test $TASK_ATTEMPT -gt 1 -a -n {}' ::: a b 2> errors &
+        worker run --retries 1 'touch started; until [ -e go ]; do sleep 0.05; done; test $TASK_ATTEMPT -gt 1 -a -n {}' ::: a b 2> errors &
         until [ -e started ]; do sleep 0.05; done
         cat /dev/zero > disk/filler 2> /dev/null; touch go
         for _ in $(seq 100); do grep -q 'waiting up to a minute' errors && break; sleep 0.1; done
