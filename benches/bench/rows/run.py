@@ -63,7 +63,7 @@ def ours(workload: Workload, is_cold: bool) -> Contender:
 def failing(lab: Lab) -> Sample:
     with tempfile.TemporaryDirectory() as state:
         worker = shlex.join(["env", f"XDG_STATE_HOME={state}", lab.ours("worker")])
-        return job(lab, 1, f"{{ {worker} run false; [ $? = 1 ]; }}")
+        return job(lab, 1, f"{{ {worker} run --retries 3 false; [ $? = 1 ]; }}")
 
 
 def long_list(lab: Lab) -> Path:
