@@ -188,7 +188,7 @@ impl Journal {
     /// rewrites the file from it.
     pub fn maintain(&mut self, ledger: &Ledger) -> io::Result<()> {
         // A new file would void the checkpoint that is being taken.
-        if self.end > self.limit && !self.syncer.is_syncing() {
+        if self.end > self.limit && !self.syncer.is_taking_checkpoint() {
             self.compact(ledger, SLACK);
         }
 

@@ -10,6 +10,7 @@ use crate::results::{OpenResults, ResultFiles, SyncFailure};
 use crossbeam_channel::{Receiver, Sender, bounded};
 use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use std::{io, mem, thread};
@@ -40,8 +41,9 @@ struct Shared {
     directory: PathBuf,
     results: OpenResults,
     log: Mutex<Log>,
-    /// Is locked while a checkpoint is being taken.
+    /// Is locked during every sync, so that the last checkpoint learns of a failure that another sync has seen.
     syncing: Mutex<()>,
+    is_taking_checkpoint: AtomicBool,
 }
 
 pub struct Syncer {
@@ -71,6 +73,7 @@ impl Syncer {
             results: OpenResults::open(results),
             log,
             syncing: Mutex::default(),
+            is_taking_checkpoint: AtomicBool::new(false),
         });
         let (requests, pending) = bounded(1);
 
@@ -103,8 +106,8 @@ impl Syncer {
         lock(&self.shared.log).safe_end
     }
 
-    pub(crate) fn is_syncing(&self) -> bool {
-        self.shared.syncing.try_lock().is_err()
+    pub(crate) fn is_taking_checkpoint(&self) -> bool {
+        self.shared.is_taking_checkpoint.load(Ordering::Relaxed)
     }
 
     /// Returns the size that stdout had before the output of the successes that no checkpoint covers.
@@ -168,9 +171,11 @@ impl Shared {
 
     fn take_checkpoint(&self) {
         let _syncing = lock(&self.syncing);
+        self.is_taking_checkpoint.store(true, Ordering::Relaxed);
         if let Err(failure) = self.try_checkpoint() {
             self.fail(failure);
         }
+        self.is_taking_checkpoint.store(false, Ordering::Relaxed);
     }
 
     fn try_checkpoint(&self) -> Result<(), SyncFailure> {
