@@ -30,6 +30,8 @@ pub struct Channel {
     epoch: u64,
     /// The unacknowledged deliveries by tag, without their bodies and properties.
     pub(super) unsettled: RefCell<BTreeMap<u64, amiquip::Delivery>>,
+    /// How many acknowledgements and requeues were sent since a consumer was last cancelled.
+    pub(super) settlements: Cell<usize>,
     /// The acknowledgement mode of the current consumer.
     pub(super) ack_mode: Cell<AckMode>,
     /// Whether this channel is for background work, which means that its requests have a long timeout.
@@ -46,6 +48,7 @@ impl Channel {
             kill_switch,
             epoch: NEXT_EPOCH.fetch_add(1, Ordering::Relaxed),
             unsettled: RefCell::default(),
+            settlements: Cell::new(0),
             ack_mode: Cell::new(AckMode::Manual),
             is_background: false,
             closes_in_background: false,
@@ -143,6 +146,7 @@ impl Channel {
             .into_iter()
             .filter(|token| token.channel == self.epoch);
         let frames = coalesce_acks(&mut self.unsettled.borrow_mut(), own.map(|token| token.tag));
+        self.settlements.update(|count| count + frames.len());
 
         let _guard = self.kill_switch.guard_sending(RPC_TIMEOUT);
         for Ack { delivery, multiple } in frames {
@@ -163,6 +167,7 @@ impl Channel {
         let Some(delivery) = self.unsettled.borrow_mut().remove(&token.tag) else {
             return Ok(());
         };
+        self.settlements.update(|count| count + 1);
 
         let _guard = self.kill_switch.guard_sending(RPC_TIMEOUT);
         delivery.nack(self.client()?, true).map_err(explain)
@@ -191,6 +196,7 @@ impl Channel {
 
         let _guard = self.kill_switch.guard_sending(RPC_TIMEOUT);
         if let Some((_, last)) = settled.pop_last() {
+            self.settlements.update(|count| count + 1);
             last.nack_multiple(self.client()?, true).map_err(explain)?;
         }
         Ok(())

@@ -62,6 +62,14 @@ impl ConsumeOptions {
             timeout: None,
         }
     }
+
+    /// Returns the prefetch limit, which RabbitMQ applies only with manual acknowledgement.
+    fn limit(self) -> Option<NonZeroU16> {
+        match (self.prefetch, self.ack_mode) {
+            (Prefetch::AtMost(limit), AckMode::Manual) => Some(limit),
+            (Prefetch::Unlimited, _) | (_, AckMode::Automatic) => None,
+        }
+    }
 }
 
 /// The maximum number of unacknowledged deliveries for a consumer that reads a RabbitMQ stream.
@@ -96,6 +104,10 @@ pub struct Consuming<'a> {
     /// The maximum number of unacknowledged deliveries to expect. More deliveries mean that the broker ignores the
     /// prefetch limit.
     max_unsettled: usize,
+    /// The limit on this consumer's unacknowledged deliveries, if the broker applies one.
+    limit: Option<NonZeroU16>,
+    /// This consumer's deliveries have this delivery tag or a higher one.
+    first_tag: u64,
     /// Whether the consumer has been cancelled. An active consumer must be cancelled explicitly before it is dropped,
     /// because amiquip's `Drop` would cancel it without a timeout and could hang.
     is_cancelled: bool,
@@ -154,6 +166,8 @@ impl Channel {
             messages: never(),
             blocked: connection.blocked.clone(),
             max_unsettled: usize::MAX,
+            limit: None,
+            first_tag: 0,
             is_cancelled: true,
         }
     }
@@ -181,12 +195,15 @@ impl Channel {
         };
         let consumer = self.request(|channel| channel.basic_consume(queue, client_options))?;
 
+        let last_earlier_tag = self.unsettled.borrow().keys().next_back().copied();
         Ok(Consuming {
             channel: self,
             messages: consumer.receiver().clone(),
             consumer: Some(consumer),
             blocked: connection.blocked.clone(),
             max_unsettled: self.max_unsettled(options),
+            limit: options.limit(),
+            first_tag: last_earlier_tag.map_or(0, |tag| tag + 1),
             is_cancelled: false,
         })
     }
@@ -212,9 +229,7 @@ impl Channel {
 
     /// Returns how many unacknowledged deliveries to tolerate on this channel while a new consumer with `options` runs.
     fn max_unsettled(&self, options: ConsumeOptions) -> usize {
-        // RabbitMQ applies the prefetch limit only with manual acknowledgement.
-        let (Prefetch::AtMost(limit), AckMode::Manual) = (options.prefetch, options.ack_mode)
-        else {
+        let Some(limit) = options.limit() else {
             return usize::MAX;
         };
 
@@ -286,6 +301,8 @@ impl<'a> Consuming<'a> {
         self.messages = never();
 
         let cancel_result = self.channel.request(|_| consumer.cancel());
+        // A quorum queue commits a cancellation after all earlier acknowledgements.
+        self.channel.settlements.set(0);
         // Drain even after an error: dropping the consumer any earlier would race with amiquip's I/O thread.
         let buffered = self.drain(consumer);
         cancel_result.map(|()| buffered)
@@ -336,6 +353,18 @@ impl<'a> Consuming<'a> {
 
         self.messages = never();
         end.map_or(ConsumerEvent::Cancelled, ConsumerEvent::Ended)
+    }
+
+    /// Whether this consumer has a prefetch limit, and the broker may deliver more messages before it is reached.
+    pub(super) fn has_credit(&self) -> bool {
+        let received = self
+            .channel
+            .unsettled
+            .borrow()
+            .range(self.first_tag..)
+            .count();
+        let is_below = |limit: NonZeroU16| received + self.messages.len() < limit.get().into();
+        !self.is_cancelled && self.limit.is_some_and(is_below)
     }
 
     fn exceeds_prefetch(&self) -> bool {

@@ -40,6 +40,7 @@ pub mod origin;
 mod pipelining;
 mod properties;
 mod queue;
+mod quorum;
 mod round_trip;
 mod route;
 mod stalls;
@@ -58,6 +59,7 @@ pub use open::{OpenOptions, is_listening, open};
 pub use optional::OptionalConnection;
 pub use properties::{DIRECT_REPLY_TO, Properties};
 pub use queue::{Argument, Declared, ExchangeKind, QueueArguments};
+pub use quorum::COMMIT_TIMEOUT;
 pub use route::Route;
 pub use stalls::Stalls;
 pub use tls::{Peer, Tls};
@@ -66,7 +68,7 @@ use std::time::Duration;
 
 /// The timeout of one request, after which the connection is aborted. A healthy broker replies in
 /// milliseconds, and one with a large backlog in seconds.
-const RPC_TIMEOUT: Duration = Duration::from_secs(30);
+pub const RPC_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The request timeout of channels that do background work. It is long because a cluster with a frozen node may not
 /// reply until it has declared that node down.

@@ -5,15 +5,15 @@ use crate::core::{Ack, Counts, Input};
 use crossbeam_channel::Receiver;
 use std::cell::Cell;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use wq_amqp::{
-    AckMode, AckToken, BrokerVersion, Channel, Connection, ConsumeOptions, ConsumerEvent,
-    Consuming, Declared, Delivery, Prefetch,
+    AckMode, AckToken, BrokerVersion, COMMIT_TIMEOUT, Channel, Connection, ConsumeOptions,
+    ConsumerEvent, Consuming, Declared, Delivery, Prefetch, RPC_TIMEOUT,
 };
 use wq_base::{Fault, Kind, refusal};
 use wq_queue::queues::{
-    Declare, KnownQueue, QueueType, WorkQueue, consumer_timeout, inspect, inspect_briefly,
-    verify_zeros,
+    Declare, KnownQueue, QueueType, WorkQueue, consumer_timeout, describe_missing_leader, inspect,
+    inspect_briefly, verify_zeros,
 };
 
 /// The first RabbitMQ version in which a task that is requeued to a quorum queue keeps its position and does not count
@@ -36,6 +36,9 @@ pub(crate) struct QueueConnection<'a> {
     had_leader: Cell<bool>,
     /// Whether the queue was missing when the current channel was opened. It then acts like an empty queue.
     is_missing: bool,
+    /// Whether a consumer's pending deliveries are awaited before it is cancelled. That needs the permission to inspect
+    /// the queue, and would be in vain for an inactive consumer of an application's queue.
+    awaits_deliveries: bool,
 }
 
 impl<'a> QueueConnection<'a> {
@@ -51,6 +54,7 @@ impl<'a> QueueConnection<'a> {
             retired: Vec::new(),
             had_leader: Cell::new(false),
             is_missing: false,
+            awaits_deliveries: false,
         }
     }
 
@@ -69,6 +73,7 @@ impl<'a> QueueConnection<'a> {
         channel.record_origins();
         self.queue_type = known.queue_type.or(self.queue_type);
         self.is_missing = false;
+        self.awaits_deliveries = self.is_quorum() && known.allows_prefetching();
         Ok((channel, known))
     }
 
@@ -98,13 +103,34 @@ impl<'a> QueueConnection<'a> {
         self.retired.retain(Channel::has_unsettled);
     }
 
+    /// Waits until closing `channel` can no longer lose acknowledgements. If the queue has other consumers, or may not be
+    /// inspected, nothing shows when that is, and the wait has a fixed length.
+    pub(crate) fn await_settlements(&self, channel: &Channel) {
+        if self.queue_type == Some(QueueType::Classic) || !channel.may_lose_settlements() {
+            return;
+        }
+
+        match self.queue.declare {
+            // An error means that the channel is gone, or that the queue has not replied for long.
+            Declare::Yes => drop(channel.await_no_consumers(self.queue.name.as_str())),
+            Declare::No => thread::sleep(COMMIT_TIMEOUT),
+        }
+    }
+
+    /// Whether a consumer that has failed to start after `elapsed` suggests that the queue has no leader. Such a queue
+    /// can be declared, but never replies to a consumer.
+    fn may_lack_leader(&self, elapsed: Duration) -> bool {
+        self.queue_type != Some(QueueType::Classic) && elapsed >= RPC_TIMEOUT
+    }
+
     /// Starts a consumer on `channel`. Returns `None` if the broker refused the consumer timeout and closed the
-    /// channel; the caller must then try again on a new channel.
+    /// channel; the caller must then try again on a new channel. Calls `warn` if the queue seems to lack a leader.
     pub(crate) fn subscribe<'s>(
         &'s mut self,
         channel: &'s Channel,
         prefetch: Prefetch,
         ack: Ack,
+        warn: impl FnOnce(&str),
     ) -> Result<Option<Subscription<'s, 'a>>, Fault> {
         if self.is_missing {
             return Ok(Some(self.without_consumer(channel)));
@@ -118,6 +144,7 @@ impl<'a> QueueConnection<'a> {
             options.timeout = consumer_timeout(assumed_type, self.connection.version());
         }
 
+        let started = Instant::now();
         match channel.consume(self.connection, self.queue.name.as_str(), options) {
             Ok(consumer) => Ok(Some(Subscription {
                 owner: self,
@@ -128,6 +155,10 @@ impl<'a> QueueConnection<'a> {
             Err(fault) if options.timeout.is_some() && is_timeout_refused(&fault) => {
                 self.queue_type = Some(QueueType::Classic);
                 Ok(None)
+            }
+            Err(fault) if self.may_lack_leader(started.elapsed()) => {
+                warn(&describe_missing_leader(&self.queue.name));
+                Err(fault)
             }
             Err(fault) => Err(self.explain_missing(fault, " just after it was declared")),
         }
@@ -189,6 +220,12 @@ impl Subscription<'_, '_> {
 
     /// Cancels the consumer, and returns the deliveries that arrived before the broker's reply.
     pub(crate) fn cancel(&mut self) -> Result<Vec<Delivery>, Fault> {
+        if self.owner.awaits_deliveries {
+            let awaited = self
+                .consumer
+                .await_deliveries(self.owner.queue.name.as_str());
+            awaited.map_err(|fault| self.owner.explain_missing(fault, ""))?;
+        }
         self.consumer.cancel()
     }
 

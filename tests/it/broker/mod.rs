@@ -24,6 +24,9 @@ mod policies;
 /// Behaviour that depends on the queue type.
 mod queue_types;
 
+/// What a quorum queue does later than a classic queue, or counts as a delivery.
+mod quorum;
+
 /// Lost connections, restarted and frozen brokers.
 mod recovery;
 

@@ -5,6 +5,7 @@ use super::recently_finished::is_same_task;
 use super::settlement::AttemptReport;
 use super::tasks::{Held, STARTED, Stage};
 use super::{Ack, Disposition, Event, TaskEvent, Worker};
+use std::sync::Arc;
 use std::time::Duration;
 use wq_amqp::AckToken;
 use wq_base::{Fault, Kind, counted};
@@ -40,6 +41,8 @@ impl Worker {
             self.skip_finished(held);
         } else if self.settings.ack != Ack::After || !needs_check {
             self.put(Stage::Ready, held);
+        } else if self.needs_renewal(&held) {
+            self.renew(held);
         } else if !self.merge_duplicate(&held) {
             self.classify_redelivery(held);
         }
@@ -58,6 +61,34 @@ impl Worker {
         let join = format!("worker {}", queue.as_option("--job"));
         self.fail(Fault::new(Kind::Config, text).with_commands(vec![join]));
         self.stop.forbid_starts();
+    }
+
+    /// Whether `held` is a redelivery of a task that still runs here, and lost connections have brought it near the
+    /// delivery limit of its quorum queue.
+    fn needs_renewal(&self, held: &Held) -> bool {
+        self.counts_redeliveries()
+            && headers::is_near_delivery_limit(&held.job.task.properties)
+            && self.may_still_run(held)
+    }
+
+    /// Replaces the task with a copy, whose deliveries the queue counts from zero. The copy drops the queue's count,
+    /// because a task that still runs has not killed its worker.
+    fn renew(&mut self, mut held: Held) {
+        let task = &held.job.task;
+        let properties = task
+            .properties
+            .clone()
+            .without_header(headers::DELIVERY_COUNT);
+        held.job.task = Arc::new(task.with(properties));
+
+        self.settle(held, Disposition::CountRedelivery, AttemptReport::default());
+    }
+
+    /// Whether `held` looks like a task that runs here, and whose delivery was lost with its connection.
+    fn may_still_run(&self, held: &Held) -> bool {
+        self.tasks.iter(STARTED).any(|started| {
+            started.token.is_none() && is_same_task(&started.job.task, &held.job.task)
+        })
     }
 
     /// Returns whether the delivery `new` duplicates a task that this worker already has in progress. If so, that task
@@ -95,15 +126,11 @@ impl Worker {
             return self.put(Stage::Ready, held);
         }
 
-        // A task without a token was delivered on a lost connection, so the broker redelivers it even if it still runs
-        // here.
-        let task = &held.job.task;
-        let may_be_original =
-            |in_slot: &Held| in_slot.token.is_none() && is_same_task(&in_slot.job.task, task);
-        if self.tasks.iter(STARTED).any(may_be_original) {
+        if self.may_still_run(&held) {
             return self.put(Stage::Duplicate, held);
         }
 
+        let task = &held.job.task;
         let has_finished_here = self.recently_finished.remove_if_finished(self.now, task);
         if has_finished_here {
             return self.skip_already_done(held);

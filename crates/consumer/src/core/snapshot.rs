@@ -3,7 +3,7 @@
 use super::admission::Blocker;
 use super::consumer::Phase;
 use super::tasks::{Held, IN_SLOT, SETTLING, STARTABLE, STARTED, Stage, WAITING};
-use super::{ConsumeOn, HoldCause, Worker};
+use super::{Ack, ConsumeOn, HoldCause, Worker};
 use std::cmp::Reverse;
 use std::time::Instant;
 use wq_base::milliseconds;
@@ -93,7 +93,10 @@ impl Worker {
     /// Returns how many of this worker's consumers appear in the broker's consumer count. `includes_cancelled` is for
     /// quorum queues, which count a cancelled consumer as long as it has unacknowledged deliveries.
     pub fn own_consumers(&self, includes_cancelled: bool) -> usize {
-        self.consumer.counted_by_broker(includes_cancelled)
+        // Under `--ack auto`, no unacknowledged delivery keeps a cancelled consumer in the count.
+        let has_acks = self.settings.ack != Ack::Auto;
+        self.consumer
+            .counted_by_broker(includes_cancelled && has_acks)
     }
 
     /// Whether the worker holds tasks but is invisible to others, because it does not appear in the broker's consumer

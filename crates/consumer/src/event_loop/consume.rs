@@ -144,6 +144,7 @@ impl EventLoop<'_> {
         loop {
             match self.run_consumer(&mut connection, &channel)? {
                 Transition::Exit(exit) => {
+                    connection.await_settlements(&channel);
                     if exit.reason == StopReason::Done && route.is_slow() {
                         channel.close_in_background();
                     }
@@ -200,8 +201,9 @@ impl EventLoop<'_> {
         channel: &Channel,
     ) -> Result<Transition, Fault> {
         let mut subscription = if self.core.may_consume() {
+            let warn = |text: &str| self.reporter.warn_always(text);
             let started =
-                connection.subscribe(channel, self.core.prefetch(), self.config.core.ack)?;
+                connection.subscribe(channel, self.core.prefetch(), self.config.core.ack, warn)?;
             // `None` means that the broker has refused the consumer timeout and closed the channel, so a new channel is
             // needed.
             let Some(subscription) = started else {

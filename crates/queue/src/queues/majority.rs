@@ -122,3 +122,13 @@ fn nodes_down(connection: &Connection) -> usize {
     let nodes = connection.other_nodes.iter();
     nodes.filter(|node| !is_up(node)).count()
 }
+
+/// Explains why the queue `work` may not reply although the broker does.
+pub fn describe_missing_leader(work: &QueueName) -> String {
+    let delete = work.hint("worker", "delete --yes");
+    format!(
+        "queue `{work}` may have no leader; in a cluster, start the nodes that are down; if the broker was killed \
+         within a second of the queue's creation, the queue never gets a leader: remove it with `{delete}`, and send \
+         its tasks again"
+    )
+}

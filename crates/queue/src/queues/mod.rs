@@ -29,7 +29,7 @@ pub use durability::{NEW_QUEUE_SYNC_TIME, make_durable, may_lose_new_queue};
 pub use effects::{END_OF_WAIT, describe_delivery_limit, describe_wait_for_owner};
 pub use index::{GUESSED_DELAYS, Index, IndexWriter, OptionalQueue};
 pub use lock::lock;
-pub use majority::{inspect_work_queue, verify_zeros};
+pub use majority::{describe_missing_leader, inspect_work_queue, verify_zeros};
 pub use name::{DEFAULT_QUEUE, QueueName};
 pub use queue_type::QueueType;
 pub use request::{

@@ -2,6 +2,7 @@
 
 use super::message::Task;
 use std::time::{SystemTime, UNIX_EPOCH};
+use wq_amqp::Properties;
 
 /// The header that counts the task's failed attempts.
 pub const ATTEMPTS: &str = "task-attempts";
@@ -109,6 +110,15 @@ pub fn uncounted(task: &Task, redelivered: bool) -> u64 {
     // flag is also set after a worker has merely requeued the task.
     let is_counted = task.properties.header(ACQUIRED_COUNT).is_some();
     count(task, DELIVERY_COUNT).max(u64::from(redelivered && !is_counted))
+}
+
+/// Whether a quorum queue has counted so many deliveries of this message that a copy should replace it. Since RabbitMQ
+/// 4.0, such a queue discards a message after 20 by default.
+pub fn is_near_delivery_limit(properties: &Properties) -> bool {
+    const HALF_OF_DEFAULT_LIMIT: u64 = 10;
+
+    let count = properties.header(DELIVERY_COUNT);
+    count.and_then(|text| text.parse().ok()) >= Some(HALF_OF_DEFAULT_LIMIT)
 }
 
 /// The worker or host on which an attempt to run a task has failed.

@@ -2,6 +2,7 @@
 
 use super::super::testing::{task, task_without_id};
 use super::*;
+use wq_queue::task::headers::{DELIVERY_COUNT, redeliveries};
 
 const UNACKED_WARNING: &str = "warning: done";
 
@@ -17,6 +18,33 @@ fn a_running_task_survives_a_reconnect_and_its_redelivery_is_acknowledged() {
     script.connect();
     assert!(script.redeliver(&task).is_empty(), "it runs already");
     assert_eq!(script.finish(0, 0), ["done x", "ack 1"]);
+}
+
+/// Merging every redelivery would let the queue's count reach its limit, at which the queue discards the task.
+#[test]
+fn a_running_task_is_replaced_by_a_copy_before_lost_connections_use_up_its_deliveries() {
+    for task in [task("x"), task_without_id("x")] {
+        let mut script = Script::new(settings());
+        script.deliver(&task);
+        let mut lose_connection = |count: &str| {
+            script.disconnect();
+            script.connect();
+            let properties = task.properties.clone();
+            let counted = task.with(properties.with_header(DELIVERY_COUNT, count.to_owned()));
+            let delivery = script.delivery(&counted, true);
+            script.worker.handle(script.now, delivery);
+            script.worker.poll()
+        };
+
+        assert!(lose_connection("9").is_none());
+        let Some(WorkerAction::Publish(copy)) = lose_connection("10") else {
+            panic!("no copy");
+        };
+        assert_eq!(redeliveries(&copy.payload, false), 1);
+
+        assert_eq!(script.confirmed(1), ["ack 1"]);
+        assert!(script.deliver(&copy.payload).is_empty(), "it runs already");
+    }
 }
 
 #[test]

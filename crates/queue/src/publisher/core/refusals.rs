@@ -1,7 +1,7 @@
 //! Error messages for refused and unconfirmed messages.
 
 use super::throttle::Refusal;
-use crate::queues::{Declare, QueueName};
+use crate::queues::{Declare, QueueName, describe_missing_leader};
 use humantime::format_duration;
 use std::time::Duration;
 use wq_base::{Fault, Kind, escape};
@@ -68,6 +68,17 @@ pub(super) fn confirm_timed_out(
         tasks(count)
     );
     Fault::new(Kind::NotAccepted, text)
+}
+
+/// Builds the fault for an expired confirm timeout if the broker has not confirmed a single message, although it has
+/// declared the queue. A quorum queue without a leader behaves like that.
+pub(super) fn never_confirmed(queue: &QueueName, timeout: Timeout, count: usize) -> Fault {
+    let timed_out = confirm_timed_out(queue, timeout, count, None, None);
+    let text = format!(
+        "{timed_out}. If this persists, {}",
+        describe_missing_leader(queue)
+    );
+    Fault::new(timed_out.kind, text)
 }
 
 /// Builds the fault for a broker that has sent no confirm or other reply for the time `limit`.

@@ -199,13 +199,14 @@ impl<P: Content> Core<P> {
             let refusal = route.throttle.refusal()?;
             Some(refusals::describe(refusal, &route.queue, declare))
         });
-        let fault = refusals::confirm_timed_out(
-            &self.config.work.name,
-            timeout,
-            self.unfinished(),
-            self.connection.blocked.as_deref(),
-            refusal,
-        );
+
+        let (work, count) = (&self.config.work.name, self.unfinished());
+        let blocked = self.connection.blocked.as_deref();
+        let fault = if refusal.is_none() && blocked.is_none() && !self.connection.has_confirmed {
+            refusals::never_confirmed(work, timeout, count)
+        } else {
+            refusals::confirm_timed_out(work, timeout, count, blocked, refusal)
+        };
 
         self.progress = now;
         self.outbox.push_back(PublisherAction::GiveUp(fault));
