@@ -22,7 +22,7 @@ pub(super) enum Flag {
     DiskAlarm,
     /// The broker accepts no tasks, for lack of memory.
     MemoryAlarm,
-    /// The broker has failed to sync a file since it started.
+    /// The broker cannot sync its files at present, or the disk has failed a sync since the broker started.
     SyncFailed,
     /// RabbitMQ's start script has exited with 126 or 127, so it could not run Erlang.
     CannotRun,

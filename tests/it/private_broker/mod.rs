@@ -22,5 +22,9 @@ mod homes;
 /// The effective settings of the private broker, on each series.
 mod settings;
 
+/// When the private broker reports a failed sync.
+#[cfg(target_os = "linux")]
+mod syncs;
+
 /// The fixture: a user with a private broker.
 pub mod owner;

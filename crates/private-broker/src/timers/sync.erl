@@ -1,18 +1,27 @@
 % Syncs what has changed in the data directory. RabbitMQ 4 confirms a message for a classic queue without syncing it,
 % and no version syncs a stream.
 spawn(fun() ->
-    % A file may vanish at any time, and some file systems cannot sync a directory.
+    % The broker removes and creates files and directories at any time, so only opening a path tells what it is.
+    Open = fun(Path) ->
+        case file:open(Path, [raw, read]) of
+            {error, eisdir} -> file:open(Path, [raw, read, directory]);
+            Opened -> Opened
+        end
+    end,
+
+    % A path that has vanished or been replaced needs no sync, and some file systems cannot sync a directory.
     ErrorsOf = fun
-        (Path, {error, Reason}) when Reason =/= enoent, Reason =/= einval -> [{Path, Reason}];
-        (_, _) -> []
+        (Step, Path, {error, Reason}) ->
+            [{Step, Path, Reason} || not lists:member(Reason, [enoent, enotdir, einval])];
+        (_, _, ok) -> []
     end,
     SyncPath = fun(Path) ->
-        case file:open(Path, [raw, read] ++ [directory || filelib:is_dir(Path)]) of
+        case Open(Path) of
             {ok, File} ->
                 Synced = file:sync(File),
                 file:close(File),
-                ErrorsOf(Path, Synced);
-            Error -> ErrorsOf(Path, Error)
+                ErrorsOf(sync, Path, Synced);
+            Error -> ErrorsOf(open, Path, Error)
         end
     end,
 
@@ -28,24 +37,29 @@ spawn(fun() ->
     end,
 
     % The broker counts each confirm after its write, so an idle broker need not look at its files.
-    Sync = fun Loop(CountersBefore, SyncedAt) ->
+    Sync = fun Loop(CountersBefore, SyncedAt, HasLostWrites) ->
         Counters = rabbit_global_counters:overview(),
         Now = os:system_time(second),
         % A file's time may lag behind the clock, and the clock may have been set back.
         Outcome = Counters =/= CountersBefore andalso (catch SyncChanged(min(SyncedAt, Now - 1) - 1)),
 
+        % A later round makes up for a file that could not be opened. After a failed sync, however, the kernel may have
+        % dropped the writes, although the next sync succeeds.
         Second(),
         case Outcome of
-            [] -> Loop(Counters, Now);
-            false -> Loop(CountersBefore, SyncedAt);
+            [] ->
+                HasLostWrites orelse file:delete("sync-failed.flag"),
+                Loop(Counters, Now, HasLostWrites);
+            false -> Loop(CountersBefore, SyncedAt, HasLostWrites);
             Errors ->
                 logger:warning("cannot sync the broker's data: ~0P", [Errors, 30]),
                 file:write_file("sync-failed.flag", "", [raw]),
-                Loop(CountersBefore, SyncedAt)
+                HasFailedSync = is_list(Errors) andalso lists:keymember(sync, 1, Errors),
+                Loop(CountersBefore, SyncedAt, HasLostWrites orelse HasFailedSync)
         end
     end,
 
     % The broker confirms tasks before it evaluates this file, and a broker that was killed has left its last writes
     % unsynced. The first round therefore covers all that the kernel may still hold back.
-    Sync(unknown, os:system_time(second) - 60)
+    Sync(unknown, os:system_time(second) - 60, false)
 end).
