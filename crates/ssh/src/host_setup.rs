@@ -204,6 +204,7 @@ impl HostSetup {
                 .iter()
                 .map(|(url, node)| (self.url_for_hosts(url), node.is_loopback()))
                 .collect(),
+            is_remote: !host.is_local(),
             sends_tasks: self.has_option("pass-url"),
             gets_notices: self.run.is_some(),
             transfers: self.files.is_some(),

@@ -14,7 +14,7 @@
 //!   and runs it as the `agent`. From then on, the two ends speak the `protocol`.
 //! - `tunnel` carries the worker's connections to a broker on this machine within that protocol. They stay
 //!   open while commands may still run: in `abandoned` after a broken session, and in the `keeper` after
-//!   the launcher's end.
+//!   the launcher's end. The agent's `admission` keeps the host's other users out.
 //! - `renewal` extends a host's lease, in the time of their common `clock`.
 //! - `merged_output` merges what the workers print, and adds up their totals.
 //! - Under `worker run`, each worker's `uplink` sends its outcomes, and `outcomes` passes them to the ledger.

@@ -45,6 +45,9 @@ pub(super) struct Assignment {
     pub environment: Vec<(OsString, OsString)>,
     /// The URLs of the broker's nodes, each with whether the node is reached through the ssh tunnel.
     pub nodes: Vec<(String, bool)>,
+    /// Whether the host is reached through ssh. Otherwise its users can reach the broker without the tunnel, so the
+    /// tunnel need not keep them out.
+    pub is_remote: bool,
     /// Whether the commands may send tasks (`--pass-url`), and so need `new_task` on their `PATH`.
     pub sends_tasks: bool,
     /// Whether the worker belongs to a `worker run`, and so needs a pipe on which it receives messages from
@@ -78,6 +81,14 @@ pub(super) enum Packet {
     Open(u32, usize),
     Data(u32, Vec<u8>),
     Close(u32),
+}
+
+/// Why a host has refused a connection to its end of the tunnel.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub(super) enum Refusal {
+    /// The connection has come from the user with this ID.
+    OtherUser(u32),
+    UnknownUser,
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
@@ -126,6 +137,8 @@ pub(super) enum Frame {
     Stdout(Vec<u8>),
     Stderr(Vec<u8>),
     Tunnel(Packet),
+    /// The host has refused a connection to the tunnel. Only the first refusal of a session is sent.
+    TunnelRefused(Refusal),
     #[serde(skip)]
     Files(FilePacket),
     Exited(u8),

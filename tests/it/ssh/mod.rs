@@ -26,3 +26,6 @@ mod sites;
 
 /// `--transfer`, on hosts that share no disk with the user.
 mod transfer;
+
+/// Who may use the tunnel to the broker.
+mod tunnel;

@@ -2,10 +2,12 @@
 //! relays its output and its connections, and forwards signals. It suspends the commands while the launcher is silent,
 //! and stops them when the launcher is gone.
 
+mod admission;
 mod files;
 mod lease;
 mod notices;
 mod predecessor;
+mod socket_table;
 mod start;
 mod upstream;
 
@@ -18,7 +20,7 @@ use lease::{Decision, Lease};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use std::fs::File;
 use std::io::{self, Write as _};
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::ops::ControlFlow;
 use std::os::fd::AsFd as _;
 use std::os::unix::process::ExitStatusExt as _;
@@ -52,6 +54,9 @@ struct Agent {
     tunnel: Mutex<Tunnel>,
     upstream: Arc<Upstream>,
     scratch: Option<Scratch>,
+    /// Whether the tunnel admits only this process's user and root.
+    checks_users: bool,
+    has_reported_refusal: AtomicBool,
     last_connection: AtomicU32,
     is_abandoned: AtomicBool,
 }
@@ -113,6 +118,8 @@ pub fn serve_launcher() -> Result<()> {
         tunnel: Mutex::new(tunnel_over(Arc::clone(&upstream))),
         upstream,
         scratch,
+        checks_users: assignment.is_remote,
+        has_reported_refusal: AtomicBool::new(false),
         last_connection: AtomicU32::new(0),
         is_abandoned: AtomicBool::new(false),
     });
@@ -187,10 +194,28 @@ impl Agent {
                 continue;
             };
 
+            if self.checks_users && !self.admits(&socket) {
+                continue;
+            }
+
             let id = self.last_connection.fetch_add(1, Ordering::Relaxed);
             let upstream = Arc::clone(&self.upstream);
             let announce = move || upstream.send(Some(&Frame::Tunnel(Packet::Open(id, node))));
             lock(&self.tunnel).open(id, move || announce().map(|()| socket));
+        }
+    }
+
+    /// Whether the client of `socket` may use the tunnel. Reports the first refusal to `worker -S`.
+    fn admits(&self, socket: &TcpStream) -> bool {
+        match admission::decide(socket) {
+            admission::Decision::Admit => true,
+            admission::Decision::Closed => false,
+            admission::Decision::Refuse(refusal) => {
+                if !self.has_reported_refusal.swap(true, Ordering::Relaxed) {
+                    let _ = self.upstream.send(Some(&Frame::TunnelRefused(refusal)));
+                }
+                false
+            }
         }
     }
 

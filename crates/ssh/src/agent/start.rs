@@ -1,7 +1,7 @@
 //! Starts the worker on a host, as the `Assignment` from `worker -S` describes.
 
 use super::files::{self, Files};
-use super::notices;
+use super::{admission, notices};
 use crate::host_setup::is_setting;
 use crate::protocol::Assignment;
 use anyhow::{Context as _, Result};
@@ -29,6 +29,9 @@ pub(super) struct Started {
 /// changes the working directory of this process.
 pub(super) fn start(assignment: &Assignment) -> Result<Started> {
     let BrokerRoutes { urls, listeners } = route_to_broker(assignment)?;
+    if assignment.is_remote && !listeners.is_empty() {
+        admission::check_host()?;
+    }
 
     let executable = env::current_exe()?;
     let mut command = Role::Dependent.command()?;

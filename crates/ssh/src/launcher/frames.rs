@@ -4,7 +4,7 @@ use super::{Connection, Launcher};
 use crate::host_setup::HostSetup;
 use crate::keeper::Keeper;
 use crate::merged_output::{Stream, Transcript};
-use crate::protocol::{Frame, Packet, Predecessor};
+use crate::protocol::{Frame, Packet, Predecessor, Refusal};
 use crate::supervisor::{Event, Exit, Failure, Reason};
 use signal_hook::consts::SIGTERM;
 use std::sync::Arc;
@@ -52,6 +52,11 @@ impl Launcher<'_> {
             }
             Frame::Tunnel(packet) => {
                 connection.tunnel.receive(packet);
+                Event::Ping
+            }
+            Frame::TunnelRefused(refusal) => {
+                let warning = refusal_warning(host, refusal);
+                self.output.report().warn_always(&warning);
                 Event::Ping
             }
             Frame::Started { pid, machine } => {
@@ -152,6 +157,17 @@ fn open_broker_connection(
         }
         Ok(socket)
     });
+}
+
+fn refusal_warning(host: &str, refusal: Refusal) -> String {
+    let user = match refusal {
+        Refusal::OtherUser(id) => format!("user {id}"),
+        Refusal::UnknownUser => "an unknown user".to_owned(),
+    };
+    format!(
+        "{host}: refused a connection from {user}, because the tunnel to the broker admits only you and root; if that \
+         was a command of yours, run it as yourself, or give the broker an address that the hosts can reach"
+    )
 }
 
 /// Returns the `Event` for a remote worker that `signal` has killed. `error` is the worker's own error message, if any.
