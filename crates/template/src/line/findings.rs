@@ -38,6 +38,8 @@ pub(super) struct Findings {
     pub uses: usize,
     /// Whether the scan is between `[[` and `]]`.
     pub is_in_test: bool,
+    /// Whether the scan is among the values of an array, as in `a=(1 2)`. They are scanned like a command.
+    pub is_in_array: bool,
     /// Whether the current command follows a `|`, and the command before the `|` prints a part of the task's input.
     pub is_input_piped: bool,
     /// How many pairs of backquotes enclose the current position of the scan.

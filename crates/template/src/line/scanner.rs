@@ -164,11 +164,15 @@ impl<'a> Scanner<'a> {
                     }
                     Kind::Operator(b'\n')
                 }
-                Some(b'(') => self.opening_parenthesis(&mut open)?,
+                Some(b'(') => {
+                    self.found.is_in_array = tokens.last().is_some_and(Token::opens_array);
+                    self.opening_parenthesis(&mut open)?
+                }
                 Some(b')') if open.is_empty() && end == End::Parenthesis => break,
                 Some(b')') => {
                     // A stray `)`, or the `)` after a pattern of `case`, closes nothing.
                     open.pop_if(|open| *open == Open::Parenthesis);
+                    self.found.is_in_array = false;
                     Kind::Operator(b')')
                 }
                 // `;`, `&` and `|` only separate commands.

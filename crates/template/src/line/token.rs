@@ -44,6 +44,11 @@ impl Token {
         keywords.split(' ').any(|keyword| self.is(keyword))
     }
 
+    /// Whether the values of an array follow, as after the `a=` of `a=(1 2)`.
+    pub(super) fn opens_array(&self) -> bool {
+        matches!(&self.kind, Kind::Word { text, touches_parenthesis: true, .. } if text.ends_with(b"="))
+    }
+
     pub(super) fn is_operator(&self, symbol: u8) -> bool {
         self.kind == Kind::Operator(symbol)
     }

@@ -79,7 +79,7 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
 /// commands such as `cd` do not count, nor does a name that depends on the task.
 fn consider_as_main_program(program: &Word, found: &mut Findings) {
     let has_placeholder = program.text.contains(&MARK);
-    if has_placeholder || is_one_of(program, PREPARATIONS) {
+    if has_placeholder || found.is_in_array || is_one_of(program, PREPARATIONS) {
         return;
     }
 
