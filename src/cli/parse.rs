@@ -8,6 +8,7 @@ use clap::{Arg, ArgMatches, Command, Error};
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::process;
+use wq_base::command_text::{Destination, Part};
 use wq_base::output::fit_to_terminal;
 use wq_base::{escape, redact, stdio};
 use wq_options::{GivenOption, is_given};
@@ -72,7 +73,40 @@ fn exit_with_help_or_error<P: CommandLine>(
         exit_with(&help.err().unwrap_or(error), arguments);
     }
 
-    exit_with(&clarified::<P>(error, command, arguments), arguments)
+    let mut error = clarified::<P>(error, command, arguments);
+    if runs_commands(command) {
+        name_words_by_position(&mut error, arguments);
+    }
+    exit_with(&error, arguments)
+}
+
+fn runs_commands(command: &Command) -> bool {
+    command.get_positionals().any(Arg::is_last_set)
+}
+
+/// Replaces the word that `error` is about by its position among the `arguments`, if the word may not be quoted. It may
+/// be the user's command, if `--` is missing before it, or if an option has taken it for its value, as in `-j $UNSET`.
+fn name_words_by_position(error: &mut Error, arguments: &[OsString]) {
+    let context = match error.kind() {
+        ErrorKind::UnknownArgument => ContextKind::InvalidArg,
+        ErrorKind::InvalidSubcommand => ContextKind::InvalidSubcommand,
+        _ => ContextKind::InvalidValue,
+    };
+    let Some(word) = context_text(error, context).filter(|word| !may_quote(word)) else {
+        return;
+    };
+
+    let has_word = |argument: &OsString| argument.to_string_lossy().contains(word);
+    let stand_in = match arguments.iter().position(has_word) {
+        Some(position) => format!("<argument {position}>"),
+        None => "<argument>".to_owned(),
+    };
+    error.insert(context, ContextValue::String(stand_in));
+}
+
+/// Whether a usage error may quote `word`, which may be the first word of the user's command.
+fn may_quote(word: &str) -> bool {
+    Part::Program.may_quote(word.as_bytes(), Destination::Stderr)
 }
 
 /// Prints the error and exits. A usage error may quote the arguments, so passwords are redacted and control
@@ -145,9 +179,8 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
     }
 
     // Only an error about an unexpected word gets other advice. `word_context` is where clap stores that word.
-    let runs_commands = command.get_positionals().any(Arg::is_last_set);
     let word_context = match error.kind() {
-        ErrorKind::UnknownArgument if runs_commands => ContextKind::InvalidArg,
+        ErrorKind::UnknownArgument if runs_commands(command) => ContextKind::InvalidArg,
         ErrorKind::InvalidSubcommand => ContextKind::InvalidSubcommand,
         _ => return error,
     };
@@ -223,7 +256,10 @@ fn stray_word_tip(command: &Command, word: &str) -> String {
     let name = command.get_name();
     match similar_subcommand(command, word) {
         Some(similar) => format!("did you mean `{name} {similar}`?"),
-        None => format!("put `--` before the command: {name} [OPTIONS] -- {word}"),
+        None if may_quote(word) => {
+            format!("put `--` before the command: {name} [OPTIONS] -- {word}")
+        }
+        None => format!("put `--` before the command: {name} [OPTIONS] -- COMMAND"),
     }
 }
 

@@ -7,6 +7,7 @@
 //! - [`stdio`]: the standard streams, through which all input and output must go.
 //! - [`open_line`]: knows whether stderr ends inside a line.
 //! - [`terms`]: the words that differ between messages about a queue and messages about a job.
+//! - [`command_text`]: decides what a message may quote of the user's command.
 //! - [`stderr`]: finds the line of a command's stderr that explains a failure.
 //! - [`refusal`]: explains the broker's error replies.
 //! - [`disk`], [`system`] and [`private_broker`]: describe this machine.
@@ -18,6 +19,7 @@
 
 mod body_line;
 mod body_values;
+pub mod command_text;
 mod concealment;
 pub mod disk;
 mod endpoint;

@@ -1,15 +1,17 @@
-//! Keeps a job's command out of logs. The shell may have put an API key into any word of the command, and stderr is
-//! often a log that other people read. So messages repeat the command only if stderr is a terminal.
+//! Formats a job's whole command for a message on stderr, as far as [`wq_base::command_text`] allows.
 
 use super::record::word::{Word, display};
-use std::io::{self, IsTerminal as _};
+use wq_base::command_text::{Destination, Part};
 
 /// What a suggested command line has in place of a command that is not shown. A shell rejects that line.
 pub const PLACEHOLDER: &str = "<COMMAND>";
 
 /// Formats `command` for a message. Returns `None` unless stderr is a terminal.
 pub fn shown(command: &[Word]) -> Option<String> {
-    io::stderr().is_terminal().then(|| display(command))
+    let text = display(command);
+    Part::Command
+        .may_quote(text.as_bytes(), Destination::Stderr)
+        .then_some(text)
 }
 
 /// Formats `command` for a suggested command line, or returns [`PLACEHOLDER`] unless stderr is a terminal.

@@ -16,7 +16,8 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::time::Duration;
 use std::{env, io};
-use wq_base::{Fault, Kind, escape};
+use wq_base::command_text::{Destination, Part};
+use wq_base::{Fault, Kind};
 use wq_files::output_file::OutputSettings;
 use wq_files::transfer::Client;
 use wq_template::{
@@ -351,8 +352,9 @@ impl TaskCommand {
 
     /// Describes an `error` that keeps the program itself from running. `hint` is appended to the message.
     fn unusable_program(&self, error: &io::Error, hint: &str) -> CannotRun {
-        let name = escape(self.prefix.first().map_or(&[], |name| name.to_bytes()));
-        let text = format!("cannot run `{name}`: {error}{hint}");
+        let name = self.prefix.first().map_or(&[][..], |name| name.to_bytes());
+        let name = Part::Program.describe(name, 1, Destination::Stored);
+        let text = format!("cannot run {name}: {error}{hint}");
         CannotRun::Missing(Fault::new(Kind::Config, text))
     }
 }

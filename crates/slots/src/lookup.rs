@@ -6,6 +6,7 @@ use std::env;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
+use wq_base::command_text::{Destination, Part};
 use wq_base::output::marked::MARK_VARIABLE;
 use wq_base::{Fault, Kind, escape};
 
@@ -24,8 +25,11 @@ pub fn find_program(name: &OsStr) -> Result<PathBuf, Fault> {
     }
 
     let reason = why_unusable(name, &candidates);
-    let text = format!("cannot run `{}`: {reason}", escape(name.as_bytes()));
-    Err(Fault::new(Kind::Config, text))
+    let name = Part::Program.describe(name.as_bytes(), 1, Destination::Stderr);
+    Err(Fault::new(
+        Kind::Config,
+        format!("cannot run {name}: {reason}"),
+    ))
 }
 
 fn is_path(name: &OsStr) -> bool {
@@ -57,7 +61,12 @@ fn why_unusable(name: &OsStr, candidates: &[PathBuf]) -> String {
     match path_and_reason {
         // The file exists, but is not executable.
         Some((path, reason)) if is_path && path.exists() => reason,
-        Some((path, reason)) if path.exists() => format!("{}: {reason}", path.display()),
+        Some((path, reason)) if path.exists() => {
+            format!(
+                "{}: {reason}",
+                path.with_file_name(in_advice(name)).display()
+            )
+        }
         // No such file exists. A name with a space is probably a whole command line.
         _ if name.as_bytes().contains(&b' ') => NO_SHELL.to_owned(),
         Some((_, reason)) if Path::new(name).is_relative() && is_on_ssh_host() => {
@@ -72,7 +81,7 @@ fn why_unusable(name: &OsStr, candidates: &[PathBuf]) -> String {
 
 /// Explains what to do about a program `name` that is in no directory of `PATH`.
 fn why_not_in_path(name: &OsStr) -> String {
-    let shown = escape(name.as_bytes());
+    let shown = in_advice(name);
 
     if exported_function(&name.to_string_lossy()).is_some() {
         format!(
@@ -89,6 +98,15 @@ fn why_not_in_path(name: &OsStr) -> String {
         format!(
             "not found in PATH; an alias cannot run, and a function needs `export -f {shown}` in bash"
         )
+    }
+}
+
+/// Returns the program's `name` for a piece of advice, or a stand-in if the message may not quote it.
+fn in_advice(name: &OsStr) -> String {
+    if Part::Program.may_quote(name.as_bytes(), Destination::Stderr) {
+        escape(name.as_bytes())
+    } else {
+        "NAME".to_owned()
     }
 }
 

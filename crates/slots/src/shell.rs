@@ -5,6 +5,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use wq_base::command_text::{Destination, Part};
 use wq_base::{Fault, Kind, escape};
 use wq_template::{Dialect, Line};
 
@@ -62,7 +63,7 @@ impl Shell {
         };
 
         let reason = failure.stderr.split(|byte| *byte == b'\n').next();
-        let reason = escape(reason.unwrap_or_default());
+        let reason = without_private_token(&escape(reason.unwrap_or_default()));
         let text = format!("the shell cannot read COMMAND: {reason}");
         Err(Fault::new(Kind::Config, text))
     }
@@ -84,12 +85,29 @@ impl Shell {
             command.arg("--norc");
         }
         command.args(options).args(["-c", "--"]).args(arguments);
+        // Translated messages have other quotation marks than `without_private_token` knows.
+        command.env("LC_ALL", "C");
 
         let output = command.stdin(Stdio::null()).output().ok()?;
         match output.status.code()? {
             0 => None,
             _ => Some(output),
         }
+    }
+}
+
+/// Shortens the shell's `message` if it has a token of the command that may not be quoted. Bash puts a token between a
+/// backquote and an apostrophe, and the other shells quote only operators and keywords.
+fn without_private_token(message: &str) -> String {
+    let Some((start, quoted)) = message.split_once('`') else {
+        return message.to_owned();
+    };
+
+    let token = quoted.strip_suffix('\'').unwrap_or(quoted);
+    if Part::Argument.may_quote(token.as_bytes(), Destination::Stderr) {
+        message.to_owned()
+    } else {
+        format!("{start}(not shown outside a terminal)")
     }
 }
 

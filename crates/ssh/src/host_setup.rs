@@ -16,6 +16,7 @@ use uuid::Uuid;
 use wq_amqp::connector::Connector;
 use wq_amqp::is_listening;
 use wq_amqp::login::try_login;
+use wq_base::command_text::{Destination, Part};
 use wq_base::output::Report;
 use wq_base::output::marked::MARK_VARIABLE;
 use wq_base::{
@@ -304,19 +305,27 @@ fn environment(names: &[String], report: &Report) -> Vec<(OsString, OsString)> {
         .filter(|(name, _)| is_setting(name))
         .collect();
 
-    for name in names {
+    for (position, name) in (1..).zip(names) {
         let forms = [name.clone(), format!("BASH_FUNC_{name}%%")];
         let found = forms
             .into_iter()
             .find_map(|name| Some((name.clone().into(), env::var_os(name)?)));
         match found {
             Some(variable) => variables.push(variable),
-            None => report.warn_always(&format!(
-                "--env {name}: there is no such variable; is it exported?"
-            )),
+            None => report.warn_always(&no_such_variable(name, position)),
         }
     }
     variables
+}
+
+/// Returns the warning for the `name` at this `position` among those of `--env`. After `--env $KEY`, the name is a key.
+fn no_such_variable(name: &str, position: usize) -> String {
+    let option = if Part::Name.may_quote(name.as_bytes(), Destination::Stderr) {
+        format!("--env {name}")
+    } else {
+        format!("name {position} of --env")
+    };
+    format!("{option}: there is no such variable; is it exported?")
 }
 
 fn read_cacert(path: &Path) -> Result<Vec<u8>, Fault> {

@@ -182,10 +182,12 @@ fn fill(
     render: impl Fn(&Segment, Vec<u8>) -> Vec<u8>,
 ) -> Result<Vec<Vec<u8>>, String> {
     let mut arguments = Vec::new();
-    for word in words {
+    // The program is the command's first word.
+    for (position, word) in (2..).zip(words) {
         let mut argument = Vec::new();
         for segment in word {
-            for (index, value) in values.of(segment)?.into_iter().enumerate() {
+            let filled = values.of_word(segment, Some(position))?;
+            for (index, value) in filled.into_iter().enumerate() {
                 if index > 0 {
                     arguments.push(std::mem::take(&mut argument));
                 }

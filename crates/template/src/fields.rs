@@ -7,6 +7,7 @@ use serde_json::Deserializer;
 use serde_json::value::RawValue;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
+use wq_base::command_text::{Destination, Part, word_at};
 use wq_base::escape;
 
 /// The maximum number of field names that an error message lists, and also the maximum number of characters of each.
@@ -57,7 +58,7 @@ impl<'a> Fields<'a> {
     /// Whether `placeholder`, the text between a pair of braces, names a field of this JSON object.
     pub(crate) fn contains(&self, placeholder: &str) -> bool {
         let names = [placeholder, split_modifier(placeholder).0];
-        names.iter().any(|name| self.find("", name).is_ok())
+        names.iter().any(|name| self.find("", name, None).is_ok())
     }
 
     /// Whether this JSON object has a key that is exactly `name`.
@@ -92,13 +93,14 @@ impl<'a> Fields<'a> {
         });
     }
 
-    /// Returns the value of the JSON field that `placeholder` names, with any path modifier applied.
-    pub(crate) fn value(&self, placeholder: &str) -> Result<Vec<u8>, String> {
+    /// Returns the value of the JSON field that `placeholder` names, with any path modifier applied. `word` is the
+    /// position of the placeholder's word in the command, if it has one.
+    pub(crate) fn value(&self, placeholder: &str, word: Option<usize>) -> Result<Vec<u8>, String> {
         let (name, modifier) = match self.member(placeholder)? {
             Some(_) => (placeholder, WHOLE),
             None => split_modifier(placeholder),
         };
-        let json = self.find("", name)?.get();
+        let json = self.find("", name, word)?.get();
 
         let text: String = match json {
             // Refuse `null` instead of treating it as empty, which would turn `{directory}/` into the root directory.
@@ -112,8 +114,8 @@ impl<'a> Fields<'a> {
     }
 
     /// Looks up a field by a dotted `path`, such as `a.b`. A key that itself contains the dots takes precedence over
-    /// nested objects. `prefix` is the path of this object, for the error message.
-    fn find(&self, prefix: &str, path: &str) -> Result<&'a RawValue, String> {
+    /// nested objects. `prefix`, the path of this object, and `word` are for the error message.
+    fn find(&self, prefix: &str, path: &str, word: Option<usize>) -> Result<&'a RawValue, String> {
         if let Some(value) = self.member(path)? {
             return Ok(value);
         }
@@ -121,13 +123,14 @@ impl<'a> Fields<'a> {
         for (dot, _) in path.rmatch_indices('.') {
             if let Some(nested) = self.member(&path[..dot])?.and_then(Self::nested) {
                 let (parent, rest) = path.split_at(dot + 1);
-                return nested.find(&format!("{prefix}{parent}"), rest);
+                return nested.find(&format!("{prefix}{parent}"), rest, word);
             }
         }
 
+        let field = describe_missing(&format!("{prefix}{path}"), word);
         let present = self.list_names(prefix);
         Err(format!(
-            "the task has no field `{prefix}{path}`; fields present: {present}"
+            "the task has no {field}; fields present: {present}"
         ))
     }
 
@@ -196,6 +199,19 @@ impl<'a, F: FnMut(&str, &'a RawValue)> Visitor<'a> for EachMember<F> {
             index += 1;
         }
         Ok(())
+    }
+}
+
+/// Names a field that the task lacks. Its `name` is then known only from the command, where it may be any text in braces,
+/// such as JSON with a key. A name that the task has is part of the input, which is not secret.
+fn describe_missing(name: &str, word: Option<usize>) -> String {
+    if Part::Name.may_quote(name.as_bytes(), Destination::Stored) {
+        return format!("field `{name}`");
+    }
+
+    match word {
+        Some(position) => format!("field for the text in braces in {}", word_at(position)),
+        None => "field for a text in braces".to_owned(),
     }
 }
 

@@ -73,6 +73,15 @@ impl<'a> Values<'a> {
     /// Returns the text that `segment` (literal text or a placeholder) stands for in this task. The result has one
     /// element, except for `{}` under [`Syntax::Lists`], which gives an element for each of the task's values.
     pub(crate) fn of(&self, segment: &Segment) -> Result<Vec<Vec<u8>>, String> {
+        self.of_word(segment, None)
+    }
+
+    /// Like [`Self::of`]. An error may refer to `word`, the position of the segment's word in the command.
+    pub(crate) fn of_word(
+        &self,
+        segment: &Segment,
+        word: Option<usize>,
+    ) -> Result<Vec<Vec<u8>>, String> {
         let value = match segment {
             Segment::Body(modifier) if matches!(self.syntax, Syntax::Lists { .. }) => {
                 return self.all_columns(*modifier);
@@ -85,7 +94,7 @@ impl<'a> Values<'a> {
             }
             Segment::Field(name) => {
                 let fields = self.fields.get_or_init(|| Fields::parse(self.input.body));
-                fields.as_ref()?.value(name)?
+                fields.as_ref()?.value(name, word)?
             }
             Segment::Number => self.input.number.ok_or(NO_NUMBER)?.to_string().into_bytes(),
             Segment::Slot => (self.input.slot + 1).to_string().into_bytes(),

@@ -1,4 +1,4 @@
-//! A key in a job's command stays out of stderr, unless stderr is a terminal.
+//! A key in a command stays out of stderr, unless stderr is a terminal, and out of all that is stored with a task.
 
 use super::User;
 use crate::env::Terminal;
@@ -74,6 +74,154 @@ fn no_message_in_a_log_repeats_the_command() {
 
     let jobs = std::fs::read_to_string(user.path("jobs")).unwrap();
     assert!(jobs.contains("./call SECRET-2"), "{jobs}");
+}
+
+/// The arguments of `worker` for each message that is about one word, with what the message says in a log.
+const WORDS: &[(&str, &str)] = &[
+    // Warnings about an argument.
+    (
+        r#"run true -d '{"key": "SECRET", "q": "{}"}' ::: a"#,
+        "word 3 of COMMAND is a single argument",
+    ),
+    (
+        r#"run true '"SECRET"' ::: a"#,
+        "word 2 of COMMAND is passed as it is",
+    ),
+    (
+        "run true {} '>SECRET{}' ::: a",
+        "word 3 of COMMAND is an argument, not an operator",
+    ),
+    (
+        "run --resume true ./key=SECRET ::: a",
+        "with word 2 of COMMAND as its argument",
+    ),
+    // A program that cannot run.
+    (
+        "-- './post -H SECRET'",
+        "cannot run word 1 of COMMAND: COMMAND is not run by a shell",
+    ),
+    (
+        "-- KEY=SECRET post",
+        "cannot run word 1 of COMMAND: not found in PATH",
+    ),
+    ("-- key=SECRET", "write ./NAME"),
+    (
+        "run https://host/SECRET ::: a",
+        "cannot run word 1 of COMMAND",
+    ),
+    (
+        "run ./broken=SECRET ::: a",
+        "cannot run word 1 of COMMAND: Exec format error",
+    ),
+    (
+        "run -S : --transfer https://host/SECRET ::: a",
+        "cannot send word 1 of COMMAND",
+    ),
+    (
+        "run -S : --transfer ../key:SECRET ::: a",
+        "word 1 of COMMAND cannot travel",
+    ),
+    (
+        "run '(true {}) SECRET' ::: a",
+        "unexpected token (not shown outside a terminal)",
+    ),
+    // Usage errors.
+    ("'./post -H SECRET'", "'<argument 1>'"),
+    ("status './post -H SECRET'", "'<argument 2>'"),
+    (
+        "run -j './post -H SECRET' ::: a",
+        "invalid value '<argument 3>'",
+    ),
+    (
+        "run --timeout './post -H SECRET' ::: a",
+        "invalid value '<argument 3>'",
+    ),
+    (
+        "run -S : --env KEY=SECRET true ::: a",
+        "invalid value '<argument 5>' for '--env",
+    ),
+    (
+        "run -S : --env PATH,SECRET-01234 true ::: a",
+        "name 2 of --env: there is no such variable",
+    ),
+    (
+        "run --resume KEY=SECRET post",
+        "the word after --resume is no job",
+    ),
+];
+
+fn user_with_programs() -> User {
+    let user = User::new();
+    user.bash("echo '#!/bin/sh' > key=SECRET; echo true > broken=SECRET; chmod +x *SECRET")
+        .expect(0);
+    user
+}
+
+#[test]
+fn a_log_has_the_position_of_a_word() {
+    let user = user_with_programs();
+    for (arguments, message) in WORDS {
+        let ended = user.bash(&format!("worker {arguments}")).says(message);
+        assert!(!ended.stderr.contains("SECRET"), "{ended}");
+    }
+}
+
+#[test]
+fn a_terminal_shows_the_word() {
+    let user = user_with_programs();
+    // The worker may store the error of a program that it has found, but cannot start.
+    let printed = WORDS.iter().filter(|(line, _)| !line.contains("broken"));
+
+    for (arguments, _) in printed {
+        let script = format!(r#""$0" {arguments}"#);
+        let command = user.wrapped(&["bash", "-c", &script], &user.command(""));
+        let (_, screen) = Terminal::run(&command, 400, 50).ended();
+        assert!(screen.contains("SECRET"), "{arguments}: {screen}");
+    }
+}
+
+#[test]
+fn nothing_that_is_stored_has_a_word_although_stderr_is_a_terminal() {
+    for (command, error) in [
+        (
+            r#"true {city} -d '{"key":"SECRET"}'"#,
+            "no field for the text in braces in word 4 of COMMAND",
+        ),
+        (
+            "true {SECRET-01234}",
+            "no field for the text in braces in word 2 of COMMAND",
+        ),
+        (
+            "'true {city} { key: SECRET }'",
+            "no field for a text in braces",
+        ),
+        ("true {town} SECRET", "no field `town`"),
+        (
+            "'{ keys=(SECRET); false {city}; } | cat'",
+            "has failed before a pipe",
+        ),
+        ("'keys=(SECRET); false {city}'", r#""name":"false-"#),
+    ] {
+        let user = User::new();
+        user.write("rows", "city,country\nOslo,NO\n");
+        let script =
+            format!(r#""$0" run --retries 0 --log-format json --csv rows {command} > events"#);
+        let run = user.wrapped(&["bash", "-c", &script], &user.command(""));
+        let (code, screen) = Terminal::run(&run, 400, 50).ended();
+        assert_eq!(code, 1, "{screen}");
+
+        // Only the event `job` is meant to have the command.
+        let stored = user.bash(
+            r#"for list in history dead; do worker $list list --job last --log-format json || exit; done
+               worker jobs --log-format json | cat events - | sed -E 's/"command":"([^"\]|\\.)*"//'"#,
+        );
+        assert!(stored.stdout.contains(error), "{stored}");
+        assert!(
+            stored.stdout.contains(r#""event":"dead_letter""#),
+            "{stored}"
+        );
+        assert!(!stored.stdout.contains("SECRET"), "{stored}");
+    }
 }
 
 #[test]

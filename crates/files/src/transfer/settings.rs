@@ -5,6 +5,7 @@ use crate::output_file::{ExtraFiles, OutputSettings, shown};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
+use wq_base::command_text::{Destination, Part};
 use wq_template::{OutputTemplate, Syntax};
 
 /// The characters that end the first word of a shell line.
@@ -81,10 +82,19 @@ impl TransferSettings {
 
         let outside = self.base().find(|path| below_directory(path).is_none())?;
         Some(format!(
-            "`{}` cannot travel, because --transfer copies only what is below the working directory; make a \
+            "{} cannot travel, because --transfer copies only what is below the working directory; make a \
              link to it there, and name the link by its relative path",
-            shown(outside)
+            self.describe_base(outside)
         ))
+    }
+
+    /// Names `path`, which is the program or a base file, for a message on stderr.
+    pub(super) fn describe_base(&self, path: &Path) -> String {
+        if self.program.as_deref() == Some(path) {
+            Part::Program.describe(path.as_os_str().as_bytes(), 1, Destination::Stderr)
+        } else {
+            format!("`{}`", shown(path))
+        }
     }
 
     /// Returns the names that `--transferfile` gives for the input `body`, whether or not such files exist.

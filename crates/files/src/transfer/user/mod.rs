@@ -19,7 +19,7 @@ use super::link::{Channel, FilePacket, Stream};
 use super::settings::TransferSettings;
 use super::traffic::Traffic;
 use super::tree::size_of_tree;
-use crate::output_file::{OutputSettings, shown};
+use crate::output_file::OutputSettings;
 use crate::transfer::job::{ByteCounts, InputCheck};
 use advice::Advice;
 use claims::{Claims, HasLease, Progress};
@@ -89,7 +89,8 @@ impl Server {
         for (path, access) in programs.chain(files) {
             rustix::fs::access(directory.join(path), access).map_err(|error| {
                 let error = io::Error::from(error);
-                let text = format!("cannot send `{}` to the hosts: {error}", shown(path));
+                let name = settings.describe_base(path);
+                let text = format!("cannot send {name} to the hosts: {error}");
                 Fault::new(Kind::Config, text)
             })?;
         }

@@ -1,10 +1,10 @@
 //! What the words of a command say about its exit code and its pipes.
 
 use super::producers::INTRODUCERS;
-use crate::line::findings::is_name;
 use crate::line::scanner::tokenize;
 use crate::line::token::{Kind, Token};
 use memchr::memmem;
+use wq_base::command_text::{Destination, Part};
 
 /// The programs with which a script ends its own processes. A producer that it has killed has not failed.
 const KILLERS: &str = "kill pkill killall jobs";
@@ -55,10 +55,16 @@ fn is_killer(words: &[&[u8]]) -> bool {
 
 /// Returns the name by which an error refers to the producer `tokens`. It needs no escapes within single quotes.
 pub(super) fn name(tokens: &[Token]) -> String {
-    let program = commands(tokens).find_map(|words| words.first().copied());
-    let is_plain = |byte: &u8| is_name(*byte) || b"+-./[".contains(byte);
+    // The values of an array look like a command, but may be keys.
+    let before_arrays = tokens.split(Token::opens_array).next().unwrap_or_default();
+    let program = commands(before_arrays).find_map(|words| words.first().copied());
+
+    // The scan has put `$` in place of each substitution.
+    let is_shown = |program: &[u8]| {
+        !program.contains(&b'$') && Part::Program.may_quote(program, Destination::Stored)
+    };
     let program = match program {
-        Some(program) if program.iter().all(is_plain) => String::from_utf8_lossy(program),
+        Some(program) if is_shown(program) => String::from_utf8_lossy(program),
         _ => "COMMAND".into(),
     };
 

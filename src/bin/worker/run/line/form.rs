@@ -4,6 +4,7 @@ use super::args::RunArgs;
 use super::request::{Form, RunRequest};
 use super::spellings::is_program;
 use std::ffi::{OsStr, OsString};
+use wq_base::command_text::{Destination, Part};
 use wq_base::{escape, quoted};
 use wq_job::lookup::choice::as_command;
 use wq_job::record::source::is_separator;
@@ -77,6 +78,11 @@ impl AfterName {
 }
 
 fn no_such_job(word: &str) -> String {
+    if !Part::Program.may_quote(word.as_bytes(), Destination::Stderr) {
+        return "the word after --resume is no job; if it begins the command, put `--` before it"
+            .to_owned();
+    }
+
     let shown = escape(word.as_bytes());
     format!("there is no job `{shown}`; {}", as_command(word))
 }

@@ -2,6 +2,7 @@
 
 use crate::consume::CommandArgs;
 use std::path::Path;
+use wq_base::command_text::{Destination, Part};
 use wq_base::escape;
 use wq_job::record::work::Work;
 use wq_options::name::Name;
@@ -174,10 +175,9 @@ impl Direct<'_> {
             return None;
         };
 
-        Some(format!(
-            "`{}` is {what}; {QUOTE_ALL}",
-            escape(word.as_bytes())
-        ))
+        // The program is the first word.
+        let word = Part::Argument.describe(word.as_bytes(), at + 2, Destination::Stderr);
+        Some(format!("{word} is {what}; {QUOTE_ALL}"))
     }
 
     /// Whether the argument at index `at` follows the `-c` of a shell.

@@ -17,6 +17,7 @@ use work_queue::cli::Common;
 use wq_admin as admin;
 use wq_amqp::Connection;
 use wq_amqp::connector::Connector;
+use wq_base::command_text::{Destination, Part};
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind, concurrently, counted, now_ms, working_directory};
 use wq_job::broker::{Broker, with_connection};
@@ -344,6 +345,9 @@ fn has_leftover_auxiliary(name: &QueueName, connection: &Connection) -> Result<b
 
 /// Returns a random job name that begins with the name of `program`, such as `gzip-3f2a`.
 fn random_name(program: &OsStr) -> Option<QueueName> {
+    let is_plain = Part::Program.may_quote(program.as_encoded_bytes(), Destination::Stored);
+    let program = if is_plain { program } else { OsStr::new("") };
+
     let stem = Path::new(program)
         .file_stem()
         .unwrap_or_default()

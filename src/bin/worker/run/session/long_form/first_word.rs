@@ -5,10 +5,11 @@ use crate::run::line::request::RunRequest;
 use crate::run::line::spellings::is_program;
 use std::env;
 use std::ffi::{OsStr, OsString};
+use wq_base::command_text::{Destination, Part};
 use wq_base::{Fault, Kind};
 use wq_job::lookup;
 use wq_job::record::source::is_separator;
-use wq_job::record::word::{Word, display};
+use wq_job::record::word::Word;
 use wq_job::shown_command::shown;
 use wq_queue::queues::QueueName;
 
@@ -69,10 +70,10 @@ pub fn warning(request: &RunRequest) -> Option<String> {
         return None;
     }
 
+    let second = Part::Program.describe(second.as_encoded_bytes(), 2, Destination::Stderr);
     Some(format!(
-        "running the program `{name}` with the argument {}; if you meant that, write `--resume --` before the command; \
-         if `{name}` is the job's name, write: {line}",
-        display(&[second.clone().into()])
+        "running the program `{name}` with {second} as its argument; if you meant that, write `--resume --` before the command; \
+         if `{name}` is the job's name, write: {line}"
     ))
 }
 
