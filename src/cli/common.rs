@@ -12,7 +12,7 @@ use wq_base::{
     Endpoint, Fault, Kind, Password, Scheme, UrlOptions, WhenInterrupted, duration, duration_in,
     interruptible, split_urls, with_password,
 };
-use wq_queue::queues::{DEFAULT_QUEUE, Declare, QueueName, QueueType, WorkQueue};
+use wq_queue::queues::{DEFAULT_QUEUE, Declare, DefaultType, QueueName, QueueType, WorkQueue};
 
 const DEFAULT_URL: &str = "amqp://guest:guest@localhost:5672";
 const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -97,8 +97,8 @@ pub struct Common {
 
     /// Type of the queue
     ///
-    /// Without this option, a new queue gets the broker's default type, and an existing queue is used whatever its
-    /// type.
+    /// Without this option, an existing queue is used whatever its type. A new queue is a quorum queue from RabbitMQ
+    /// 4.0 on, unless it has --max-priority or belongs to a job. Otherwise it gets the broker's default type.
     #[arg(long, value_name = "TYPE", help_heading = "Queue", value_parser = QUEUE_TYPES)]
     queue_type: Option<QueueType>,
 
@@ -186,6 +186,7 @@ impl Common {
         WorkQueue {
             name: self.queue.clone(),
             queue_type: self.queue_type,
+            default_type: DefaultType::Safe,
             max_priority: self.max_priority,
             declare: if self.no_declare {
                 Declare::No

@@ -239,17 +239,6 @@ impl Channel {
             .map_err(explain)
     }
 
-    /// Deletes a queue unless it has consumers.
-    pub fn delete_unused(&self, queue: &str) -> Result<(), Fault> {
-        check_name(queue)?;
-
-        let options = QueueDeleteOptions {
-            if_unused: true,
-            ..QueueDeleteOptions::default()
-        };
-        self.request(|channel| channel.queue_delete(queue, options).map(drop))
-    }
-
     /// Deletes a queue unless it has ready messages.
     pub fn delete_empty(&self, queue: &str) -> Result<(), Fault> {
         check_name(queue)?;

@@ -13,7 +13,7 @@ use wq_amqp::{
 use wq_base::{Fault, Kind, refusal};
 use wq_queue::queues::{
     Declare, KnownQueue, QueueType, WorkQueue, consumer_timeout, describe_missing_leader, inspect,
-    inspect_briefly, verify_zeros,
+    inspect_briefly, is_timeout_refused, verify_zeros,
 };
 
 /// The first RabbitMQ version in which a task that is requeued to a quorum queue keeps its position and does not count
@@ -69,7 +69,7 @@ impl<'a> QueueConnection<'a> {
 
     /// Opens a channel and declares the queue.
     pub(crate) fn open_channel(&mut self) -> Result<(Channel, KnownQueue), Fault> {
-        let (mut channel, known) = self.queue.open(self.connection)?;
+        let (mut channel, known) = self.queue.as_found(self.queue_type).open(self.connection)?;
         channel.record_origins();
         self.queue_type = known.queue_type.or(self.queue_type);
         self.is_missing = false;
@@ -334,10 +334,4 @@ impl Subscription<'_, '_> {
             "the broker cancelled the consumer: queue `{name}` {reason}"
         ))
     }
-}
-
-/// Whether `fault` says that the queue's type does not support the consumer argument `x-consumer-timeout`.
-pub(super) fn is_timeout_refused(fault: &Fault) -> bool {
-    let reply = fault.reply();
-    reply.is_some_and(|reply| reply.code == 406 && reply.text.contains("x-consumer-timeout"))
 }

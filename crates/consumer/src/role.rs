@@ -32,7 +32,7 @@ impl Role {
 
     /// Whether the worker runs the inputs of a job. The run then prints their output, and decides whether the job has
     /// succeeded.
-    pub(crate) fn belongs_to_run(&self) -> bool {
+    pub fn belongs_to_run(&self) -> bool {
         self.service != Service::Plain
     }
 

@@ -14,7 +14,7 @@ use wq_options::name::Name;
 use wq_options::scope::{Scope, within};
 use wq_private_broker as private;
 use wq_private_broker::ownership::check_state_owner;
-use wq_queue::queues::{Declare, QueueName, WorkQueue};
+use wq_queue::queues::{Declare, DefaultType, QueueName, WorkQueue};
 
 pub struct Broker {
     pub store: Store,
@@ -159,6 +159,7 @@ pub fn work_queue(name: &QueueName) -> WorkQueue {
     WorkQueue {
         name: name.clone(),
         queue_type: None,
+        default_type: DefaultType::OfVhost,
         max_priority: None,
         declare: Declare::Yes,
     }

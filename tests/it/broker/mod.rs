@@ -3,6 +3,9 @@
 /// State that survives a broker crash. This slowest test starts early because its name sorts early.
 mod crash;
 
+/// The type and the arguments of the queues that the commands create without `--queue-type`.
+mod defaults;
+
 /// Delayed tasks that a restarted broker holds back.
 mod held_delays;
 

@@ -1,6 +1,6 @@
 //! Interoperability with the tutorial's Python and PHP programs, in both directions.
 
-use crate::env::{self, Admin, Broker, Kind};
+use crate::env::{self, Admin, Broker, Kind, Version};
 use std::process::Command;
 
 /// A tutorial program of `tests/interop`, on `queue`.
@@ -90,22 +90,47 @@ fn lesson_12_pika_with_a_quorum_queue() {
     exchange("pika", Kind::Quorum);
 }
 
-/// The current tutorial declares a quorum queue, which must match a queue that we declared first.
+/// Both generations of the tutorial's programs share `task_queue` with ours, in both orders.
 #[test]
 #[ignore = "needs pika"]
-fn our_quorum_queue_matches_the_declaration_of_the_current_tutorial() {
-    let broker = env::shared();
-    let admin = Admin::new(broker, "first");
-    env::new_task(broker, &admin.queue, &["--queue-type", "quorum", "From us"]).expect(0);
-    let mut theirs = tutorial("pika", "worker", broker, &admin.queue);
-    theirs.env("TASK_QUEUE_TYPE", "quorum");
-    let mut theirs = env::spawn(theirs);
-    theirs.line();
-    assert_eq!(theirs.line(), " [x] Received From us");
-    // Without `--queue-type`, the existing type is adopted.
-    env::new_task(broker, &admin.queue, &["Once more"]).expect(0);
-    assert_eq!(theirs.line(), " [x] Done");
-    assert_eq!(theirs.line(), " [x] Received Once more");
+fn lesson_12_each_generation_in_each_order() {
+    let broker = Broker::private("", "");
+    let admin = Admin::new(&broker, "generations");
+    let default_type = if broker.version() >= Version(4, 0, 0) {
+        "quorum"
+    } else {
+        "classic"
+    };
+
+    for (their_variable, their_type) in [("quorum", "quorum"), ("", "classic")] {
+        let theirs = || {
+            let mut command = tutorial("pika", "new_task", &broker, "task_queue");
+            command.env("TASK_QUEUE_TYPE", their_variable).arg("theirs");
+            env::spawn(command).ended()
+        };
+        let ours = |options: &[&str]| {
+            env::new_task(&broker, "task_queue", &[options, &["ours"]].concat()).expect(0);
+        };
+        let finish = |expected: [&str; 2]| {
+            let worker = env::worker(&broker, "task_queue", &["--max-tasks", "2"]);
+            assert_eq!(worker.ended().expect(0).bodies("done"), expected);
+            admin.delete_queue("task_queue");
+        };
+
+        theirs().expect(0);
+        admin.wait_for_ready_in("task_queue", 1);
+        ours(&[]);
+        finish(["theirs", "ours"]);
+
+        ours(&[]);
+        if their_type != default_type {
+            theirs().expect(1).says("PRECONDITION_FAILED");
+            admin.delete_queue("task_queue");
+            ours(&["--queue-type", their_type]);
+        }
+        theirs().expect(0);
+        finish(["ours", "theirs"]);
+    }
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 use wq_queue::publisher::core::{Config, DeclaredBy, Scope, Size};
-use wq_queue::queues::{Declare, Destination, QueueType, Thoroughness, WorkQueue};
+use wq_queue::queues::{Declare, DefaultType, Destination, QueueType, Thoroughness, WorkQueue};
 use wq_queue::task::Task;
 
 /// How tasks are submitted to the publisher core.
@@ -261,14 +261,8 @@ pub fn work_queue(name: &str, queue_type: Option<QueueType>) -> WorkQueue {
     WorkQueue {
         name: name.parse().unwrap(),
         queue_type,
+        default_type: DefaultType::Safe,
         max_priority: None,
         declare: Declare::Yes,
-    }
-}
-
-pub fn type_name(queue_type: QueueType) -> &'static str {
-    match queue_type {
-        QueueType::Classic => "classic",
-        QueueType::Quorum => "quorum",
     }
 }

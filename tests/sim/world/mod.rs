@@ -15,9 +15,10 @@ use event_queue::{Event, EventQueue};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 use wire::Wire;
+use wq_amqp::BrokerVersion;
 use wq_broker_model::method::{ChannelId, ConnectionId, Reply, Request};
 use wq_broker_model::random::Random;
-use wq_broker_model::{Broker, Input, Power, Time};
+use wq_broker_model::{Broker, Input, Power, Series, Time};
 
 /// What the run loop must handle after a step.
 #[derive(Clone, Debug)]
@@ -73,6 +74,14 @@ impl World {
             owners: BTreeMap::new(),
             broker_wakes: None,
             epoch,
+        }
+    }
+
+    pub fn broker_version(&self) -> BrokerVersion {
+        match self.broker.settings.series {
+            Series::V3_10 => (3, 10),
+            Series::V4_0 => (4, 0),
+            Series::V4_3 => (4, 3),
         }
     }
 

@@ -12,7 +12,8 @@ use wq_base::output::Report;
 use wq_base::{Fault, Kind, jittered, terms};
 use wq_observer::observe::readers;
 use wq_queue::queues::{
-    Declare, Destination, QueueName, QueueType, WorkQueue, describe_delivery_limit, inspect,
+    Declare, DefaultType, Destination, QueueName, QueueType, WorkQueue, describe_delivery_limit,
+    inspect,
 };
 
 /// How long the connection stays open after a signal, so that the broker can confirm replayed tasks
@@ -167,8 +168,11 @@ impl<'a> Session<'a> {
     /// a `delivery-limit` policy, which clients cannot see.
     pub(super) fn can_read_without_loss(&self) -> bool {
         let is_classic = |channel: Channel| {
-            let arguments = Destination::Dead(self.queue.clone())
-                .arguments(&self.config.queue, QueueType::Classic);
+            let arguments = Destination::Dead(self.queue.clone()).arguments(
+                &self.config.queue,
+                QueueType::Classic,
+                self.connection.version(),
+            );
             channel.declare(self.queue.as_str(), &arguments).is_ok()
         };
 
@@ -195,6 +199,7 @@ impl<'a> Session<'a> {
         let queue = WorkQueue {
             name: self.queue.clone(),
             queue_type: None,
+            default_type: DefaultType::OfVhost,
             max_priority: None,
             declare: Declare::Yes,
         };

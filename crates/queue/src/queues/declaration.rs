@@ -1,10 +1,11 @@
 //! How `new_task` and `worker` declare the work queue.
 
+use super::defaults::DefaultType;
 use super::existing;
 use super::queue_type::QueueType;
 use super::request::{DeclareMode, Requester, Stop, Thoroughness, is_new, mismatch, try_declare};
 use super::work_queue::{Declare, KnownQueue, WorkQueue};
-use wq_amqp::{Channel, Connection};
+use wq_amqp::{BrokerVersion, Channel, Connection};
 use wq_base::Fault;
 use wq_base::refusal::is_unexplained_mismatch;
 
@@ -15,31 +16,15 @@ impl WorkQueue {
     pub(super) fn ensure(
         &self,
         thoroughness: Thoroughness,
+        version: BrokerVersion,
         request: &mut Requester<'_>,
     ) -> Result<KnownQueue, Stop> {
-        let name = self.name.as_str();
-        let is_new = is_new(request, name)?;
+        let is_new = is_new(request, self.name.as_str())?;
         if !is_new && thoroughness == Thoroughness::Quick {
             return Ok(KnownQueue::found());
         }
 
-        // For a new queue that may be classic, `Create` also waits until the queue is on disk.
-        let mode = match self.queue_type {
-            None | Some(QueueType::Classic) if is_new => DeclareMode::Create(self.arguments()),
-            _ => DeclareMode::Declare(self.arguments()),
-        };
-
-        let known = match try_declare(request, name, mode)? {
-            None => self.detect_type(request)?,
-            Some(refusal) if self.queue_type.is_none() && refuses_priorities(&refusal) => {
-                let classic = Self {
-                    queue_type: Some(QueueType::Classic),
-                    ..self.clone()
-                };
-                return classic.ensure(Thoroughness::Thorough, request);
-            }
-            Some(refusal) => existing::adopt(self, refusal, request)?,
-        };
+        let known = self.create_or_adopt(is_new, version, request)?;
 
         let is_on_disk = !is_new || known.queue_type == Some(QueueType::Classic);
         Ok(KnownQueue {
@@ -47,6 +32,46 @@ impl WorkQueue {
             may_be_unsynced: !is_on_disk,
             ..known
         })
+    }
+
+    /// Declares the queue as we would create it. If the broker refuses that, finds out what the existing queue is like.
+    fn create_or_adopt(
+        &self,
+        is_new: bool,
+        version: BrokerVersion,
+        request: &mut Requester<'_>,
+    ) -> Result<KnownQueue, Stop> {
+        // For a new queue, `Create` also waits until the broker's record of the queue is on disk.
+        let arguments = self.creation_arguments(version);
+        let mode = match self.queue_type {
+            None | Some(QueueType::Classic) if is_new => DeclareMode::Create(arguments),
+            _ => DeclareMode::Declare(arguments),
+        };
+        let refusal = try_declare(request, self.name.as_str(), mode)?;
+
+        match refusal {
+            None if self.defaults_to_quorum(version) => Ok(KnownQueue {
+                has_default_limit: self.lifts_delivery_limit(),
+                ..KnownQueue::of(QueueType::Quorum)
+            }),
+            None => self.detect_type(request),
+            // The defaults are no requirement, so the existing queue is compared only with the user's options.
+            Some(refusal) if self.defaults_to_quorum(version) && mismatch(&refusal).is_some() => {
+                let plain = Self {
+                    default_type: DefaultType::OfVhost,
+                    ..self.clone()
+                };
+                plain.create_or_adopt(is_new, version, request)
+            }
+            Some(refusal) if self.queue_type.is_none() && refuses_priorities(&refusal) => {
+                let classic = Self {
+                    queue_type: Some(QueueType::Classic),
+                    ..self.clone()
+                };
+                classic.create_or_adopt(is_new, version, request)
+            }
+            Some(refusal) => existing::adopt(self, refusal, request),
+        }
     }
 
     /// Finds the type of a queue that was declared successfully.
@@ -94,7 +119,7 @@ impl WorkQueue {
 
         if self.declare == Declare::Yes {
             let version = connection.version();
-            let ensured = self.ensure(Thoroughness::Thorough, &mut |request| {
+            let ensured = self.ensure(Thoroughness::Thorough, version, &mut |request| {
                 let open = match channel.take() {
                     Some(open) => open,
                     None => connection.channel().map_err(Stop::Refused)?,

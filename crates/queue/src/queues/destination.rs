@@ -5,10 +5,9 @@ use super::name::QueueName;
 use super::queue_type::QueueType;
 use super::work_queue::{Declare, WorkQueue};
 use std::time::Duration;
-use wq_amqp::QueueArguments;
+use wq_amqp::{BrokerVersion, QueueArguments};
 
-/// The queue to which a message is published. The work queue is declared with no arguments but those that the user
-/// asked for, so that other clients can still declare it. Only the auxiliary queues get further arguments.
+/// The queue to which a message is published.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Destination {
     /// The tail of the work queue.
@@ -52,9 +51,14 @@ impl Destination {
     }
 
     /// Returns the arguments for declaring the destination. `queue_type` applies to a dead-letter queue.
-    pub fn arguments(&self, work: &WorkQueue, queue_type: QueueType) -> QueueArguments {
+    pub fn arguments(
+        &self,
+        work: &WorkQueue,
+        queue_type: QueueType,
+        version: BrokerVersion,
+    ) -> QueueArguments {
         match self {
-            Self::Work => work.arguments(),
+            Self::Work => work.creation_arguments(version),
             // These queues are declared by the client that receives the results, so no arguments are needed here.
             Self::Reply(_) | Self::Results(_) => QueueArguments::default(),
             Self::Dead(_) => queue_type.arguments(),

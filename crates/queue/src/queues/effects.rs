@@ -1,6 +1,6 @@
 //! What the arguments of another program's queue mean for its tasks.
 
-use super::existing::{EXPIRIES, LENGTH_LIMITS, OVERFLOW, PRIORITY, TYPE};
+use super::existing::{DELIVERY_LIMIT_ARGUMENT, EXPIRIES, LENGTH_LIMITS, OVERFLOW, PRIORITY, TYPE};
 use super::name::QueueName;
 use super::queue_type::{DELIVERY_LIMIT, QueueType};
 use super::work_queue::{Declare, KnownQueue, WorkQueue};
@@ -59,12 +59,13 @@ impl KnownQueue {
         self.limit("x-message-ttl").map(Duration::from_millis)
     }
 
-    /// Whether this is a quorum queue whose arguments do not lift the delivery limit, as our auxiliary queues do.
+    /// Whether this is a quorum queue whose arguments do not lift the delivery limit, as our own queues do.
     pub fn may_limit_deliveries(&self) -> bool {
-        let is_lifted = matches!(
-            self.found_arguments.0.get("x-delivery-limit"),
-            Some(Argument::Number(..0 | DELIVERY_LIMIT..))
-        );
+        let is_lifted = self.has_default_limit
+            || matches!(
+                self.found_arguments.0.get(DELIVERY_LIMIT_ARGUMENT),
+                Some(Argument::Number(..0 | DELIVERY_LIMIT..))
+            );
         self.queue_type == Some(QueueType::Quorum) && !is_lifted && !self.is_cut_off
     }
 

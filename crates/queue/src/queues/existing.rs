@@ -13,14 +13,18 @@ use wq_base::{Fault, Kind};
 pub(super) const TYPE: &str = "x-queue-type";
 pub(super) const PRIORITY: &str = "x-max-priority";
 pub(super) const OVERFLOW: &str = "x-overflow";
+pub(super) const DELIVERY_LIMIT_ARGUMENT: &str = "x-delivery-limit";
+pub(super) const CONSUMER_TIMEOUT: &str = "x-consumer-timeout";
 
 /// The arguments with which the broker drops tasks, and those with which it does so unless it refuses new tasks.
-pub(super) const EXPIRIES: [&str; 3] = ["x-expires", "x-message-ttl", "x-delivery-limit"];
+pub(super) const EXPIRIES: [&str; 3] = ["x-expires", "x-message-ttl", DELIVERY_LIMIT_ARGUMENT];
 pub(super) const LENGTH_LIMITS: [&str; 2] = ["x-max-length", "x-max-length-bytes"];
 
-/// The remaining arguments that RabbitMQ compares before the type, or before one of the arguments above.
-const OTHER_NUMBERS: [&str; 5] = [
+/// The remaining arguments that RabbitMQ compares before the type, or before one of the arguments above, and the timeout
+/// that our own queues may have.
+const OTHER_NUMBERS: [&str; 6] = [
     PRIORITY,
+    CONSUMER_TIMEOUT,
     "x-max-in-memory-bytes",
     "x-max-in-memory-length",
     "x-queue-version",
@@ -86,7 +90,7 @@ impl Search<'_> {
         {
             known.found_arguments = known.found_arguments.with_text(TYPE, actual.name());
         }
-        known
+        known.without_default_arguments()
     }
 
     fn next_arguments(&mut self) -> QueueArguments {
@@ -117,6 +121,15 @@ impl Search<'_> {
             let text = format!(
                 "queue `{}` is a stream, which keeps its messages and cannot serve as a work \
                  queue; use another name with --queue",
+                self.work.name
+            );
+            return Err(Fault::new(Kind::Queue, text));
+        }
+
+        if type_name == QueueType::Quorum.name() && self.work.max_priority.is_some() {
+            let text = format!(
+                "queue `{}` exists as a quorum queue, which cannot have --max-priority; omit that option, or use \
+                 another name with --queue",
                 self.work.name
             );
             return Err(Fault::new(Kind::Queue, text));

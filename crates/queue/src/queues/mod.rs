@@ -4,6 +4,7 @@ mod auxiliary;
 mod bounds;
 mod cancelled;
 mod declaration;
+mod defaults;
 mod destination;
 mod durability;
 mod effects;
@@ -24,6 +25,7 @@ mod work_queue;
 pub use auxiliary::{Auxiliary, Lifetime, ObjectType, Permission, RATE_TOKENS};
 pub use bounds::{Bounds, Overflow};
 pub use cancelled::{Cancellation, Cancelled};
+pub use defaults::DefaultType;
 pub use destination::Destination;
 pub use durability::{NEW_QUEUE_SYNC_TIME, make_durable, may_lose_new_queue};
 pub use effects::{END_OF_WAIT, describe_delivery_limit, describe_wait_for_owner};
@@ -36,7 +38,7 @@ pub use request::{
     DeclareMode, DeclareRequest, Requester, Stop, Thoroughness, inspect, inspect_all,
     inspect_briefly,
 };
-pub use results::{ReplyPolicy, ResultsName, ResultsQueue, consumer_timeout};
+pub use results::{ReplyPolicy, ResultsName, ResultsQueue, consumer_timeout, is_timeout_refused};
 pub use stream::{declare_stream, declare_stream_nowait};
 pub use version::version_warning;
 pub use work_queue::{Declare, KnownQueue, WorkQueue, priority_note};

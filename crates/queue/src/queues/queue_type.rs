@@ -2,9 +2,9 @@
 
 use wq_amqp::QueueArguments;
 
-/// The `x-delivery-limit` of auxiliary quorum queues, high enough never to be reached. By default, RabbitMQ 4.0 and
-/// later discard a message after 20 deliveries. Dead letters and results would then be lost, because each listing or
-/// interrupted `--collect` delivers them again.
+/// The `x-delivery-limit` of our quorum queues, high enough never to be reached. By default, RabbitMQ 4.0 and later
+/// discard a message after 20 deliveries, and each lost connection, listing or interrupted `--collect` counts. The value
+/// -1 would also lift the limit, but a requeued message would then lose its place.
 pub(super) const DELIVERY_LIMIT: i64 = 1_000_000_000;
 
 /// The types that a work queue can have.

@@ -1,6 +1,7 @@
 //! Results queues, and the addresses to which a worker may send results.
 
 use super::auxiliary::Auxiliary;
+use super::defaults::LONGEST_TASK;
 use super::destination::Destination;
 use super::name::{QueueName, reject_line_breaks};
 use super::queue_type::QueueType;
@@ -9,7 +10,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 use wq_amqp::{BrokerVersion, QueueArguments};
-use wq_base::escape;
+use wq_base::{Fault, escape};
 
 /// The name under which results are stored in the broker: the value of `--results`, or a generated UUID.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,15 +93,20 @@ impl ResultsQueue {
     }
 }
 
-/// Returns an `x-consumer-timeout` of one year, which in effect disables the acknowledgement timeout. Returns `None`
-/// unless the queue is a quorum queue of RabbitMQ 4.3 or later, because no other queue accepts the argument.
+/// Returns the `x-consumer-timeout` for a consumer. Returns `None` unless the queue is a quorum queue of RabbitMQ 4.3 or
+/// later, because no other queue accepts the argument from a consumer.
 pub fn consumer_timeout(queue_type: QueueType, version: BrokerVersion) -> Option<Duration> {
-    const LONGEST: Duration = Duration::from_hours(365 * 24);
     if queue_type == QueueType::Quorum && version >= (4, 3) {
-        Some(LONGEST)
+        Some(LONGEST_TASK)
     } else {
         None
     }
+}
+
+/// Whether `fault` says that the queue's type does not support the consumer argument `x-consumer-timeout`.
+pub fn is_timeout_refused(fault: &Fault) -> bool {
+    let reply = fault.reply();
+    reply.is_some_and(|reply| reply.code == 406 && reply.text.contains("x-consumer-timeout"))
 }
 
 /// The `reply_to` addresses that a worker accepts, so that a task cannot make it write to an

@@ -1,5 +1,6 @@
 //! The work queue's settings, and what is known about the queue on the broker.
 
+use super::defaults::DefaultType;
 use super::name::QueueName;
 use super::queue_type::QueueType;
 use wq_amqp::{BrokerVersion, QueueArguments};
@@ -19,6 +20,8 @@ pub struct WorkQueue {
     pub name: QueueName,
     /// The queue type that the user requires. With `None`, an existing queue may be classic or quorum.
     pub queue_type: Option<QueueType>,
+    /// The type of a new queue if the user requires none.
+    pub default_type: DefaultType,
     /// The highest task priority that a classic queue supports (`x-max-priority`). With `None`, an existing queue may
     /// have any priorities.
     pub max_priority: Option<u8>,
@@ -27,8 +30,8 @@ pub struct WorkQueue {
 }
 
 impl WorkQueue {
-    /// Returns the arguments for declaring the queue.
-    pub fn arguments(&self) -> QueueArguments {
+    /// Returns the arguments that the user has asked for.
+    pub(super) fn arguments(&self) -> QueueArguments {
         let mut arguments = QueueArguments::default();
         if let Some(queue_type) = self.queue_type {
             arguments = arguments.with_text("x-queue-type", queue_type.name());
@@ -70,8 +73,10 @@ pub struct KnownQueue {
     pub queue_type: Option<QueueType>,
     /// Whether the queue may have arguments that this process has neither declared nor found.
     pub has_unknown_arguments: bool,
-    /// The arguments that the broker has revealed, beyond the user's settings.
+    /// The arguments that the broker has revealed, beyond the user's settings and our defaults.
     pub found_arguments: QueueArguments,
+    /// Whether the queue has the `x-delivery-limit` that we give to quorum queues, which is never reached.
+    pub has_default_limit: bool,
     /// Whether a reply that the broker has cut off may hide further arguments.
     pub is_cut_off: bool,
     /// Whether this declaration created the work queue.

@@ -17,7 +17,7 @@ use wq_amqp::{
 use wq_base::output::progress::TICK;
 use wq_base::refusal::is_missing;
 use wq_base::{Fault, Kind, is_interrupted};
-use wq_queue::queues::{QueueName, ResultsQueue, consumer_timeout};
+use wq_queue::queues::{QueueName, QueueType, ResultsQueue, consumer_timeout, is_timeout_refused};
 
 /// The initial number of results that the broker may deliver without an acknowledgement. The limit keeps results in the
 /// broker when stdout is slow. It doubles whenever the results that `--keep-order` holds back fill it.
@@ -33,6 +33,7 @@ const MIN_UPTIME: Duration = Duration::from_secs(1);
 
 /// The settings of a [`Collector`].
 pub(super) struct CollectorConfig {
+    /// The results queue. Its type is an assumption, which the collector corrects if the broker refuses its consumer.
     pub queue: ResultsQueue,
     pub work_queue: QueueName,
     pub wait_timeout: Option<Duration>,
@@ -175,7 +176,12 @@ impl<'a, 'r> Collector<'a, 'r> {
         let started = Instant::now();
         self.reporter.connected(connection.address());
 
-        let Err(fault) = self.collect(&mut connection, connector) else {
+        let mut collected = self.collect(&mut connection, connector);
+        if collected.as_ref().is_err_and(is_timeout_refused) {
+            self.config.queue.queue_type = QueueType::Classic;
+            collected = self.collect(&mut connection, connector);
+        }
+        let Err(fault) = collected else {
             let _ = connection.close();
             return Ok(None);
         };
@@ -241,7 +247,8 @@ impl<'a, 'r> Collector<'a, 'r> {
         }
 
         drop(consumer);
-        self.delete_queues(&channel);
+        // All results are recorded as collected, so queues that stay behind do no harm.
+        let _ = self.delete_queues(&channel);
         Ok(())
     }
 
@@ -312,12 +319,15 @@ impl<'a, 'r> Collector<'a, 'r> {
         self.consume(connection, channel, doubled)
     }
 
-    /// Deletes the results queue and then its journal. Errors are ignored: deletion fails while another collector is
-    /// consuming, and the queues expire anyway.
-    fn delete_queues(&self, channel: &Channel) {
-        if channel.delete_unused(&self.config.queue.name).is_ok() {
-            let _ = channel.delete_unused(&self.config.queue.state().name);
+    /// Deletes the results queue and then its journal, unless another collector is still consuming, which then deletes
+    /// them. A quorum queue cannot be deleted on the condition that it is unused, so the consumers are counted first.
+    fn delete_queues(&self, channel: &Channel) -> Result<(), Fault> {
+        let queue = &self.config.queue;
+        if channel.await_no_consumers(&queue.name)?.consumers == 0 {
+            channel.delete(&queue.name)?;
+            channel.delete(&queue.state().name)?;
         }
+        Ok(())
     }
 
     fn consume<'c>(

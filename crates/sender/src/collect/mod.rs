@@ -11,7 +11,7 @@ use wq_amqp::Connection;
 use wq_amqp::connector::Connector;
 use wq_base::output::Report;
 use wq_base::{ExitCode, Fault, Kind, SignalEscalation, on_signal};
-use wq_queue::queues::{IndexWriter, ResultsName, ResultsQueue};
+use wq_queue::queues::{IndexWriter, QueueType, ResultsName, ResultsQueue};
 
 /// Runs `--collect`: prints the results that are stored as `name`, until no more are expected.
 pub(crate) fn run(
@@ -42,7 +42,10 @@ pub(crate) fn run(
     reporter.show_bar();
 
     let settings = CollectorConfig {
-        queue,
+        queue: ResultsQueue {
+            queue_type: QueueType::Quorum,
+            ..queue
+        },
         work_queue: config.send.queue.name.clone(),
         wait_timeout: config.results.wait_timeout,
     };

@@ -80,7 +80,8 @@ fn consume_and_merge(
     connection: &Connection,
     queue: &str,
 ) -> Result<(JournalState, Vec<AckToken>), Fault> {
-    let ready = channel.count(queue)?.ready as usize;
+    // A quorum queue may not have requeued the messages of the previous reader yet.
+    let ready = channel.await_no_consumers(queue)?.ready as usize;
     let options = ConsumeOptions::new(Prefetch::Unlimited);
     let mut consuming = channel.consume(connection, queue, options)?;
 
@@ -135,6 +136,10 @@ fn declare_queues(
         Some(work) => create_work_queue_if_missing(connection, work)?,
         None => None,
     };
+    let queue = match work {
+        Some(work) => with_type_of(work, queue, connection)?,
+        None => queue.clone(),
+    };
 
     let declare = work.map_or(Declare::Yes, |work| work.declare);
     let is_results_queue_new = create_if_missing(connection, queue.clone(), declare, index)?;
@@ -169,6 +174,21 @@ fn create_work_queue_if_missing(
     }
     let (_, created) = work.open(connection)?;
     Ok(Some(created))
+}
+
+/// Returns the results `queue` with the actual type of the `work` queue, so that results are as safe as their tasks.
+fn with_type_of(
+    work: &WorkQueue,
+    queue: &ResultsQueue,
+    connection: &mut Connection,
+) -> Result<ResultsQueue, Fault> {
+    let (channel, known) = work.open(connection)?;
+    connection.spare = Some(channel);
+
+    Ok(ResultsQueue {
+        queue_type: known.queue_type.unwrap_or(queue.queue_type),
+        ..queue.clone()
+    })
 }
 
 /// Creates a results queue or its journal unless it exists. Returns whether the queue was created.

@@ -141,6 +141,7 @@ mod tests {
         WorkQueue {
             name: "q".parse().unwrap(),
             queue_type: None,
+            default_type: wq_queue::queues::DefaultType::Safe,
             max_priority: None,
             declare: Declare::Yes,
         }

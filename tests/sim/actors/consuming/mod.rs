@@ -13,13 +13,14 @@ use std::time::Duration;
 use wq_broker_model::Time;
 use wq_broker_model::method::{ChannelId, ConnectionId, ConsumerTag, Reply};
 use wq_consumer::core::Input;
+use wq_queue::queues::WorkQueue;
 use wq_queue::task::Task;
 
 /// A worker's connection to the work queue.
 pub struct Consuming {
     port: Port,
     queue: String,
-    work_type: Option<&'static str>,
+    work: WorkQueue,
     wire: Option<ConnectionId>,
     tries: u32,
     /// The number of consecutive short-lived connections.
@@ -53,11 +54,11 @@ enum Step {
 }
 
 impl Consuming {
-    pub fn new(port: Port, queue: &str, work_type: Option<&'static str>) -> Self {
+    pub fn new(port: Port, work: WorkQueue) -> Self {
         Self {
             port,
-            queue: queue.to_owned(),
-            work_type,
+            queue: work.name.as_str().to_owned(),
+            work,
             wire: None,
             tries: 0,
             losses: 0,

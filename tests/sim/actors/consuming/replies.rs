@@ -146,7 +146,7 @@ impl Consuming {
             return None;
         }
         if let Some(Step::Declaring(found)) = step {
-            let differs = Mismatch::parse(&text).filter(|_| self.work_type.is_none());
+            let differs = Mismatch::parse(&text).filter(|_| self.work.queue_type.is_none());
             match (differs, found) {
                 (Some(differs), None) if differs.argument == "x-queue-type" => {
                     self.declare(world, wire, Some(differs.current));

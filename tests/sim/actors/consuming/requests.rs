@@ -1,12 +1,12 @@
 //! A worker's requests to the broker: consume, cancel and count.
 
-use super::super::side::{RPC_TIMEOUT, typed};
+use super::super::side::{RPC_TIMEOUT, declare_kind, typed};
 use super::{Consumer, Consuming, Step};
 use crate::world::World;
 use std::collections::VecDeque;
 use wq_amqp::Prefetch;
 use wq_broker_model::Time;
-use wq_broker_model::declaration::{Arguments, Declaration, DeclareKind, ReplyMode};
+use wq_broker_model::declaration::{Declaration, DeclareKind, ReplyMode};
 use wq_broker_model::method::{AckMode, ChannelId, ConnectionId, Request};
 
 /// A count request in progress.
@@ -39,10 +39,7 @@ impl Consuming {
         let declare_kind = match found.as_deref() {
             Some("") => DeclareKind::Passive,
             Some(found) => DeclareKind::Durable(typed(Some(found))),
-            None => match self.work_type {
-                Some(kind) => DeclareKind::Durable(typed(Some(kind))),
-                None => DeclareKind::Durable(Arguments::default()),
-            },
+            None => declare_kind(&self.work.creation_arguments(world.broker_version())),
         };
         if let Some(consumer) = &mut self.consumer {
             consumer.channel = channel;

@@ -117,9 +117,11 @@ impl Publishing {
                 };
                 let queue_to_check = std::mem::take(&mut self.queue_to_check);
                 self.connection.queue_to_check = queue_to_check.filter(|_| world.random.chance(50));
-                let checks_queue = self.connection.queue_to_check.is_some();
-                self.core
-                    .handle(Input::Connected { checks_queue }, world.instant());
+                let connected = Input::Connected {
+                    checks_queue: self.connection.queue_to_check.is_some(),
+                    version: world.broker_version(),
+                };
+                self.core.handle(connected, world.instant());
             }
             ActorEvent::CannotConnect => {
                 self.connection.tries += 1;

@@ -7,7 +7,6 @@ mod threads;
 
 use super::consuming::Consuming;
 use super::publishing::{Output, Publishing, Results, unknown};
-use super::sender::type_name;
 use crate::audit::{Audit, key};
 use crate::fleet::FleetPlan;
 use crate::sabotage::Sabotage;
@@ -131,14 +130,14 @@ impl WorkerActor {
             .then(|| watcher_id(started, world.control.random.next_u64()));
         let settings = settings(&plan, format!("{actor}.{generation}"), queue, watcher);
         let moment = moment(world);
-        let work_type = plan.queue_type.map(type_name);
+        let config = config(&plan, queue, world.broker_version());
+        let consuming = Consuming::new(port(Role::Consuming), config.work.clone());
         let publishing = Publishing::new(
-            config(&plan, queue),
+            config,
             (port(Role::Publishing), plan.rate),
             Results::Unwanted,
             world,
         );
-        let consuming = Consuming::new(port(Role::Consuming), queue, work_type);
         world.notify(world.now, port(Role::Consuming), ActorEvent::Starts);
         Self {
             core: Worker::new(settings, moment),

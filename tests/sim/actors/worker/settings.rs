@@ -6,7 +6,7 @@ use super::WorkerPlan;
 use crate::world::ActorId;
 use std::num::NonZeroU16;
 use std::time::Duration;
-use wq_amqp::Prefetch;
+use wq_amqp::{BrokerVersion, Prefetch};
 use wq_consumer::core::{Ack, ExitSettings, FailurePolicy, Settings};
 use wq_consumer::fleet;
 use wq_queue::publisher::core::{Config, DeclaredBy, Size};
@@ -63,11 +63,17 @@ pub fn fleet_settings(actor: ActorId) -> fleet::core::Settings {
     }
 }
 
-pub fn config(plan: &WorkerPlan, queue: &str) -> Config {
+pub fn config(plan: &WorkerPlan, queue: &str, version: BrokerVersion) -> Config {
+    let default_type = if version >= (4, 0) {
+        QueueType::Quorum
+    } else {
+        QueueType::Classic
+    };
+
     Config {
         work: work_queue(queue, plan.queue_type),
         declared_by: DeclaredBy::Consumer,
-        queue_type: plan.queue_type.unwrap_or(QueueType::Classic),
+        queue_type: plan.queue_type.unwrap_or(default_type),
         window: Size {
             messages: 100,
             bytes: 8 << 20,

@@ -7,7 +7,7 @@ use super::route::{QueueState, Route, WORK_ROUTE};
 use super::throttle::Refusal;
 use crate::queues::{
     Declare, Destination, END_OF_WAIT, KnownQueue, NEW_QUEUE_SYNC_TIME, Stop, Thoroughness,
-    describe_wait_for_owner,
+    WorkQueue, describe_wait_for_owner,
 };
 use std::ops::Range;
 use std::time::Instant;
@@ -79,8 +79,8 @@ impl<P: Content> Core<P> {
             return self.on_declare_failed(index, &Fault::new(Kind::Unavailable, text), now);
         }
 
-        let care = self.care;
-        let config = &self.config;
+        let (care, version) = (self.care, self.connection.version);
+        let work = self.work_queue_as_found();
         let route = &mut self.routes[index];
 
         let mut replies = route.replies.iter().cloned();
@@ -88,9 +88,13 @@ impl<P: Content> Core<P> {
             Some(reply) => reply.map_err(Stop::Refused),
             None => Err(Stop::Unanswered(request)),
         };
-        let result = route
-            .actual
-            .ensure(&config.work, config.queue_type, care, &mut replay_reply);
+        let result = route.actual.ensure(
+            &work,
+            self.config.queue_type,
+            care,
+            version,
+            &mut replay_reply,
+        );
 
         match result {
             Ok(queue) => self.on_declared(index, &queue, now),
@@ -103,6 +107,11 @@ impl<P: Content> Core<P> {
                     .push_back(PublisherAction::Request { number, request });
             }
         }
+    }
+
+    fn work_queue_as_found(&self) -> WorkQueue {
+        let actual = self.routes[WORK_ROUTE].known.queue_type;
+        self.config.work.as_found(actual)
     }
 
     /// Whether this publisher must not create the queue of `self.routes[index]` again.
@@ -199,11 +208,13 @@ impl<P: Content> Core<P> {
     /// without waiting for the reply. If the broker refuses the declaration, it closes the channel.
     pub(super) fn declare_found(&mut self, index: usize) {
         let route = &self.routes[index];
-        let config = &self.config;
         if route.state == QueueState::Found {
+            let (work, version) = (self.work_queue_as_found(), self.connection.version);
             self.outbox.push_back(PublisherAction::Declare {
                 queue: route.queue.to_string(),
-                arguments: route.actual.arguments(&config.work, config.queue_type),
+                arguments: route
+                    .actual
+                    .arguments(&work, self.config.queue_type, version),
             });
         }
     }

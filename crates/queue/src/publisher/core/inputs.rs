@@ -8,7 +8,7 @@ use super::throttle::Refusal;
 use super::{Core, confirmed, refusals, withdrawn};
 use crate::queues::{Bounds, Declare, Destination, Overflow};
 use std::time::Instant;
-use wq_amqp::{Confirm, PublishEvent};
+use wq_amqp::{BrokerVersion, Confirm, PublishEvent};
 use wq_base::{Fault, Kind};
 
 /// What the broker's ack or nack means for one message.
@@ -51,7 +51,10 @@ impl<P: Content> Core<P> {
             Input::Message(message) => self.on_message(message),
             Input::Withdraw(number) => self.withdraw(number),
             Input::ResultReceived(number) => self.on_result(number, now),
-            Input::Connected { checks_queue } => self.on_connected(checks_queue, now),
+            Input::Connected {
+                checks_queue,
+                version,
+            } => self.on_connected(checks_queue, version, now),
             Input::ConnectFailed(fault) => {
                 self.connection.on_lost(now);
                 // Give up if the failure is permanent, or if `retry_for` is set, since that time has then been used up.
@@ -173,13 +176,14 @@ impl<P: Content> Core<P> {
         }
     }
 
-    fn on_connected(&mut self, checks_queue: bool, now: Instant) {
+    fn on_connected(&mut self, checks_queue: bool, version: BrokerVersion, now: Instant) {
         if checks_queue && self.expects_work_queue() {
             // Proceed as if the check for the work queue had succeeded. If the queue is missing, the broker closes the
             // first channel with 404.
             self.routes[WORK_ROUTE].replies.push(Ok(()));
         }
 
+        self.connection.version = version;
         self.connection.on_opened(now);
         if let Some(since) = self.disconnected_since.take() {
             self.progress += now.saturating_duration_since(since);

@@ -5,7 +5,7 @@ use crate::queues::{DeclareRequest, Destination, QueueType, Thoroughness, WorkQu
 use crate::task::Task;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use wq_amqp::{Properties, PublishEvent, QueueArguments};
+use wq_amqp::{BrokerVersion, Properties, PublishEvent, QueueArguments};
 use wq_base::Fault;
 
 /// An event for the publisher's state machine (`Core`) to handle.
@@ -24,6 +24,8 @@ pub enum Input<P> {
         /// [`PublisherAction::Connect`] exists. If the queue is missing, the broker closes the channel with 404 and
         /// discards its messages.
         checks_queue: bool,
+        /// The broker's version, on which the arguments of a new work queue depend.
+        version: BrokerVersion,
     },
     /// The connection that [`PublisherAction::Connect`] asked for could not be opened: the error is permanent, or the
     /// time for retries has run out.

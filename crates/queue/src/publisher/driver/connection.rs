@@ -138,9 +138,11 @@ impl<C: Client> Driver<'_, C> {
         });
 
         self.core.set_frame_max(connection.frame_max());
-        let checks_queue = connection.checks_queue;
-        self.core
-            .handle(Input::Connected { checks_queue }, Instant::now());
+        let connected = Input::Connected {
+            checks_queue: connection.checks_queue,
+            version: connection.version(),
+        };
+        self.core.handle(connected, Instant::now());
         connection
     }
 

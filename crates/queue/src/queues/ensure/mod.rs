@@ -6,7 +6,7 @@ use super::request::{
     DeclareMode, DeclareRequest, Requester, Stop, Thoroughness, is_new, mismatch, try_declare,
 };
 use super::work_queue::{Declare, KnownQueue, WorkQueue};
-use wq_amqp::QueueArguments;
+use wq_amqp::{BrokerVersion, QueueArguments};
 
 impl Destination {
     /// Ensures that the destination's queue exists. A missing dead-letter queue is created with
@@ -16,14 +16,18 @@ impl Destination {
         work: &WorkQueue,
         queue_type: QueueType,
         care: Thoroughness,
+        version: BrokerVersion,
         request: &mut Requester<'_>,
     ) -> Result<KnownQueue, Stop> {
         let name = self.queue(&work.name);
         match (self, work.declare) {
-            (Self::Work, Declare::Yes) => work.ensure(care, request),
-            (Self::Delay(_), Declare::Yes) => {
-                ensure_delay_queue(&name, self.arguments(work, queue_type), care, request)
-            }
+            (Self::Work, Declare::Yes) => work.ensure(care, version, request),
+            (Self::Delay(_), Declare::Yes) => ensure_delay_queue(
+                &name,
+                self.arguments(work, queue_type, version),
+                care,
+                request,
+            ),
             (Self::Dead(_), Declare::Yes) => ensure_dead_letter_queue(&name, queue_type, request),
             (Self::Results(_) | Self::Reply(_), _) | (_, Declare::No) => {
                 request(DeclareRequest::new(&name, DeclareMode::Passive))?;

@@ -1,7 +1,7 @@
 //! The sequence of declare requests for given broker replies.
 
 use super::*;
-use crate::queues::Declare;
+use crate::queues::{Declare, DefaultType};
 use wq_base::refusal::explain;
 use wq_base::{Fault, Reply};
 
@@ -22,23 +22,37 @@ fn differs(argument: &str, current: &str) -> Result<(), Fault> {
     refused(406, &text)
 }
 
-/// Runs the procedure against scripted replies. Returns the requests it made, and its result.
+fn work_queue(name: &str) -> WorkQueue {
+    WorkQueue {
+        name: name.parse().unwrap(),
+        queue_type: None,
+        default_type: DefaultType::Safe,
+        max_priority: None,
+        declare: Declare::Yes,
+    }
+}
+
 fn request(
     to: &Destination,
     replies: Vec<Result<(), Fault>>,
 ) -> (String, Result<KnownQueue, Stop>) {
-    let work = WorkQueue {
-        name: "q".parse().unwrap(),
-        queue_type: None,
-        max_priority: None,
-        declare: Declare::Yes,
-    };
+    request_on((3, 10), to, replies)
+}
+
+/// Runs the procedure against scripted replies. Returns the requests it made, and its result.
+fn request_on(
+    version: BrokerVersion,
+    to: &Destination,
+    replies: Vec<Result<(), Fault>>,
+) -> (String, Result<KnownQueue, Stop>) {
+    let work = work_queue("q");
     let mut replies = replies.into_iter();
     let mut requested = Vec::new();
     let ensured = to.ensure(
         &work,
         QueueType::Classic,
         Thoroughness::Thorough,
+        version,
         &mut |request| {
             requested.push(match request.what {
                 DeclareMode::Passive => "look",
@@ -146,4 +160,60 @@ fn any_argument_but_the_type_rules_out_prefetching() {
             "{argument}={value}"
         );
     }
+}
+
+#[test]
+fn the_arguments_of_a_new_queue_depend_on_the_version_the_name_and_the_options() {
+    const TIMEOUT: &str = "x-consumer-timeout";
+    const LIMIT: &str = "x-delivery-limit";
+    const TYPE: &str = "x-queue-type";
+
+    let plain = work_queue("q");
+    let tutorial = work_queue("task_queue");
+    let job = plain.as_found(Some(QueueType::Classic));
+    let mut ranked = plain.clone();
+    ranked.max_priority = Some(5);
+    let mut explicit = plain.clone();
+    explicit.queue_type = Some(QueueType::Quorum);
+
+    for (work, version, expected) in [
+        (&plain, (3, 11), &[][..]),
+        (&plain, (3, 12), &[TIMEOUT]),
+        (&plain, (4, 0), &[TIMEOUT, LIMIT, TYPE]),
+        (&plain, (4, 3), &[LIMIT, TYPE]),
+        (&tutorial, (4, 2), &[TIMEOUT, TYPE]),
+        (&tutorial, (4, 3), &[TYPE]),
+        (&job, (4, 2), &[TIMEOUT]),
+        (&job, (4, 3), &[]),
+        (&ranked, (4, 3), &["x-max-priority"]),
+        (&explicit, (4, 2), &[TYPE]),
+    ] {
+        let names: Vec<_> = work.creation_arguments(version).0.into_keys().collect();
+        assert_eq!(names, expected, "{work:?} on {version:?}");
+    }
+}
+
+#[test]
+fn a_queue_with_our_defaults_is_ours_also_after_an_upgrade_that_compares_its_timeout() {
+    let timeout = || differs("x-consumer-timeout", "31536000000");
+    let quorum = || differs("x-queue-type", "quorum");
+    let limit = differs("x-delivery-limit", "1000000000");
+    let upgraded = vec![Ok(()), timeout(), quorum(), limit, timeout(), Ok(())];
+
+    for replies in [vec![Ok(()), Ok(())], upgraded] {
+        let known = request_on((4, 3), &Destination::Work, replies).1.unwrap();
+
+        assert_eq!(known.queue_type, Some(QueueType::Quorum));
+        assert!(known.allows_prefetching() && !known.may_limit_deliveries());
+        assert!(!known.has_other_owner(&work_queue("q")));
+        assert_eq!(known.loss_warning(&work_queue("q")), None);
+    }
+}
+
+#[test]
+fn a_refused_quorum_queue_is_not_replaced_by_a_classic_queue() {
+    let refusal = refused(406, "PRECONDITION_FAILED - cannot declare queue 'q'");
+    let (requested, known) = request_on((4, 3), &Destination::Work, vec![missing("q"), refusal]);
+    assert_eq!(requested, "look make");
+    assert!(known.is_err());
 }

@@ -15,7 +15,7 @@ use wq_consumer::core::{
 use wq_consumer::{
     Config, HostLimits, ListenAddress, MinMemory, Role, concurrency, max_load, min_memory,
 };
-use wq_queue::queues::{QueueName, ReplyPolicy};
+use wq_queue::queues::{DefaultType, QueueName, ReplyPolicy};
 use wq_slots::TaskCommand;
 use wq_slots::sink::Hosted;
 use wq_ssh::SupervisorSettings;
@@ -194,7 +194,10 @@ impl WorkArgs {
         host: &str,
         role: Role,
     ) -> Result<Config, Fault> {
-        let queue = common.work_queue();
+        let mut queue = common.work_queue();
+        if role.belongs_to_run() {
+            queue.default_type = DefaultType::OfVhost;
+        }
         let slots = self.slots(role.hosted());
 
         let core = Settings {

@@ -10,7 +10,7 @@ use work_queue::cli::QUEUE_TYPES;
 use wq_job::record::source::is_separator;
 use wq_options::GivenOption;
 use wq_options::name::Name;
-use wq_queue::queues::{Declare, QueueName, QueueType, WorkQueue};
+use wq_queue::queues::{Declare, DefaultType, QueueName, QueueType, WorkQueue};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
@@ -122,6 +122,7 @@ impl RunRequest {
         WorkQueue {
             name: name.clone(),
             queue_type: self.queue_type,
+            default_type: DefaultType::OfVhost,
             max_priority: None,
             declare: Declare::Yes,
         }

@@ -8,6 +8,7 @@ pub(super) fn work_queue(queue_type: Option<QueueType>, declare: Declare) -> Wor
     WorkQueue {
         name: "q".parse().unwrap(),
         queue_type,
+        default_type: crate::queues::DefaultType::Safe,
         max_priority: None,
         declare,
     }

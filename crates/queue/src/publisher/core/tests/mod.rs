@@ -213,6 +213,7 @@ impl Harness {
         match steps {
             Connect(_) => Some(Input::Connected {
                 checks_queue: self.checks_queue,
+                version: (3, 10),
             }),
             OpenChannel => Some(Input::ChannelOpened),
             Step::Declare(_, DeclareKind::NoWait) => None,

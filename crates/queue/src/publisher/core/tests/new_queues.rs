@@ -16,6 +16,7 @@ fn waits_only_for_a_newly_declared_queue() {
     created.send(1, DELAY_1S);
     created.handle(Input::Connected {
         checks_queue: false,
+        version: (3, 10),
     });
     let steps = created.refused("q.delay.1000", missing("q.delay.1000"));
     let started = created.now;
@@ -46,6 +47,7 @@ fn a_delayed_task_waits_for_a_new_work_queue() {
     harness.run();
     harness.handle(Input::Connected {
         checks_queue: false,
+        version: (3, 10),
     });
     let steps = harness.refused("q", missing("q"));
     assert_eq!(steps, [declared("q", DeclareKind::Create)]);
@@ -69,6 +71,7 @@ fn interrupted_declaration_counts_as_new() {
     harness.send(1, DELAY_1S);
     harness.handle(Input::Connected {
         checks_queue: false,
+        version: (3, 10),
     });
     harness.refused("q.delay.1000", missing("q.delay.1000"));
     let steps = harness.handle(Input::ConnectionLost(lost()));

@@ -8,6 +8,7 @@ fn conflicting_delay_queue_is_replaced() {
     harness.send(1, DELAY_1S);
     harness.handle(Input::Connected {
         checks_queue: false,
+        version: (3, 10),
     });
     harness.accepted("q.delay.1000");
     let text = "PRECONDITION_FAILED - inequivalent arg 'x-expires' for queue 'q.delay.1000' in \
@@ -37,6 +38,7 @@ fn refused_declaration_fails_only_its_route() {
     harness.send(1, dead());
     harness.handle(Input::Connected {
         checks_queue: false,
+        version: (3, 10),
     });
     let text = "ACCESS_REFUSED - access to queue 'q.dead' in vhost '/' refused for user 'u'";
     let steps = harness.refused("q.dead", closed(403, text));
@@ -56,6 +58,7 @@ fn unavailable_queue_is_retried() {
     harness.send(1, dead());
     harness.handle(Input::Connected {
         checks_queue: false,
+        version: (3, 10),
     });
     for _ in 0..20 {
         harness.refused("q.dead", lost());
@@ -137,6 +140,7 @@ fn creates_a_missing_quorum_queue() {
     let mut harness = preparing_a_quorum_queue();
     let steps = harness.handle(Input::Connected {
         checks_queue: false,
+        version: (3, 10),
     });
     assert_eq!(steps, [declared("q", DeclareKind::Passive)]);
     let steps = harness.refused("q", missing("q"));
@@ -176,6 +180,7 @@ fn ignores_a_reply_about_a_replaced_queue() {
     harness.send(1, DELAY_1S);
     harness.handle(Input::Connected {
         checks_queue: false,
+        version: (3, 10),
     });
     let index = harness.core.routes.position(&DELAY_1S).unwrap();
     assert!(harness.core.routes.lengthen_delay(index, &config()));
@@ -191,7 +196,10 @@ fn delay_queue_request_detects_a_missing_work_queue() {
     let mut harness = Harness::new(sender());
     harness.core.prepare(&DELAY_1S);
     harness.run();
-    harness.handle(Input::Connected { checks_queue: true });
+    harness.handle(Input::Connected {
+        checks_queue: true,
+        version: (3, 10),
+    });
     let steps = harness.refused("q.delay.1000", missing("q"));
     assert_eq!(steps, [declared("q", DeclareKind::Create)]);
 }
@@ -202,6 +210,7 @@ fn refused_queue_is_declared_again_for_new_messages() {
     let mut harness = preparing_a_quorum_queue();
     harness.handle(Input::Connected {
         checks_queue: false,
+        version: (3, 10),
     });
     harness.send(1, Destination::Work);
     let refused = || closed(403, "ACCESS_REFUSED - access to queue 'q' refused");

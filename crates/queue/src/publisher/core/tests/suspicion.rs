@@ -202,6 +202,7 @@ fn finds_an_offending_task_for_a_new_queue() {
         harness.send(1, DELAY_1S);
         harness.handle(Input::Connected {
             checks_queue: false,
+            version: (3, 10),
         });
         let steps = harness.refused("q.delay.1000", missing("q.delay.1000"));
         harness.respond(steps);

@@ -144,6 +144,7 @@ fn confirm_timeout_covers_suspects() {
     harness.handle(Input::ConnectionLost(connection_closed(541)));
     harness.handle(Input::Connected {
         checks_queue: false,
+        version: (3, 10),
     });
     let mut history = Vec::new();
     for _ in 0..100 {

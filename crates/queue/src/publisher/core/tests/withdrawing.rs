@@ -89,6 +89,7 @@ fn withdrawal_does_not_wait_for_a_new_queue() {
     harness.send(1, DELAY_1S);
     harness.handle(Input::Connected {
         checks_queue: false,
+        version: (3, 10),
     });
     let steps = harness.refused("q.delay.1000", missing("q.delay.1000"));
     assert!(published(&harness.respond(steps)).is_empty());
