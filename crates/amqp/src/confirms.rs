@@ -7,6 +7,7 @@ use crate::errors::explain;
 use crate::{Connection, Properties};
 use amiquip::{ConnectionBlockedNotification, ConsumerMessage, Return};
 use crossbeam_channel::{Receiver, never, select};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use wq_base::{Fault, Kind, WhenInterrupted, escape};
 
@@ -68,12 +69,12 @@ pub enum ConfirmsEvent<T> {
     Timeout,
 }
 
-/// What became of a single published message.
-enum SingleOutcome {
+/// What became of the messages of [`Connection::publish_all`].
+enum Outcome {
     Acked {
         is_routed: bool,
     },
-    /// The message has no ack, and the broker is blocking the connection for this reason.
+    /// A message has no ack, and the broker is blocking the connection for this reason.
     Blocked(String),
     /// The broker sent a nack, or no confirm before the deadline.
     NotAccepted,
@@ -81,7 +82,7 @@ enum SingleOutcome {
     Closed,
 }
 
-impl SingleOutcome {
+impl Outcome {
     /// Returns this failure, or [`Self::Blocked`] if the broker is blocking the connection, which explains the failure.
     fn or_blocked(self, blocked_reason: Option<String>) -> Self {
         blocked_reason.map_or(self, Self::Blocked)
@@ -157,30 +158,46 @@ impl Connection {
         body: &[u8],
         timeout: Duration,
     ) -> Result<bool, Fault> {
+        self.publish_all(exchange, queue, [(properties, body)], timeout)
+    }
+
+    /// Like [`Connection::publish_through`], for several `messages`. After an error, any of them may be in the queue.
+    pub fn publish_all<'m>(
+        &mut self,
+        exchange: &str,
+        queue: &str,
+        messages: impl IntoIterator<Item = (Properties, &'m [u8])>,
+        timeout: Duration,
+    ) -> Result<bool, Fault> {
         let channel = self.channel()?;
         let mut confirms = channel.confirms(self)?;
-        channel
-            .burst(timeout)
-            .publish_through(exchange, queue, properties, body)?;
 
-        let outcome = confirms.wait_for_single(Instant::now() + timeout);
+        let mut burst = channel.burst(timeout);
+        let mut tags = BTreeSet::new();
+        for (tag, (properties, body)) in (1..).zip(messages) {
+            burst.publish_through(exchange, queue, properties, body)?;
+            tags.insert(tag);
+        }
+        drop(burst);
+
+        let outcome = confirms.wait_for_all(tags, Instant::now() + timeout);
         drop(confirms);
 
         match outcome {
-            SingleOutcome::Acked { is_routed } => Ok(is_routed),
-            SingleOutcome::Blocked(reason) => {
+            Outcome::Acked { is_routed } => Ok(is_routed),
+            Outcome::Blocked(reason) => {
                 // While the broker blocks the connection, the channel cannot be closed, so abort the connection
                 // instead.
                 self.abort();
                 let text = format!("the broker accepts no messages for now ({reason})");
                 Err(Fault::new(Kind::NotAccepted, text))
             }
-            SingleOutcome::NotAccepted => {
+            Outcome::NotAccepted => {
                 // This closes the channel. The reason does not matter, because the message has already failed.
                 let _ = channel.close_reason();
                 Err(unconfirmed(Kind::NotAccepted, queue))
             }
-            SingleOutcome::Closed => {
+            Outcome::Closed => {
                 let reason = channel.close_reason();
                 Err(reason.unwrap_or_else(|| unconfirmed(Kind::Lost, queue)))
             }
@@ -189,31 +206,31 @@ impl Connection {
 }
 
 impl Confirms<'_> {
-    /// Waits until `deadline` for the confirm of the only message that was published on the channel.
-    fn wait_for_single(&mut self, deadline: Instant) -> SingleOutcome {
+    /// Waits until `deadline` for the confirms of the messages with these `tags`.
+    fn wait_for_all(&mut self, mut tags: BTreeSet<u64>, deadline: Instant) -> Outcome {
         let mut is_routed = true;
         let mut blocked_reason = None;
 
-        loop {
+        while !tags.is_empty() {
             let event = match self.wait(&never::<()>(), &never(), deadline) {
                 ConfirmsEvent::Event(event) => event,
-                ConfirmsEvent::Closed => return SingleOutcome::Closed.or_blocked(blocked_reason),
+                ConfirmsEvent::Closed => return Outcome::Closed.or_blocked(blocked_reason),
                 // The deadline has passed. There is no inbox, interrupt or consumer that could cause another event.
-                _ => return SingleOutcome::NotAccepted.or_blocked(blocked_reason),
+                _ => return Outcome::NotAccepted.or_blocked(blocked_reason),
             };
 
             match event {
-                PublishEvent::Settled { confirm, .. } => {
-                    return match confirm {
-                        Confirm::Ack => SingleOutcome::Acked { is_routed },
-                        Confirm::Nack => SingleOutcome::NotAccepted.or_blocked(blocked_reason),
-                    };
+                PublishEvent::Settled { confirm: Confirm::Nack, .. } => {
+                    return Outcome::NotAccepted.or_blocked(blocked_reason);
                 }
+                PublishEvent::Settled { tag, multiple: true, .. } => tags.retain(|open| *open > tag),
+                PublishEvent::Settled { tag, .. } => drop(tags.remove(&tag)),
                 PublishEvent::Returned { .. } => is_routed = false,
                 PublishEvent::Blocked(reason) => blocked_reason = Some(reason),
                 PublishEvent::Unblocked => blocked_reason = None,
             }
         }
+        Outcome::Acked { is_routed }
     }
 
     /// Makes later waits also return the deliveries of the consumer `consuming`, which must be on this

@@ -16,6 +16,8 @@ use wq_queue::task::headers;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     Read,
+    /// Like `Read`, but the queue may be somebody's work queue, so its messages are never replaced by copies.
+    Identify,
     Remove,
     /// Like `Remove`, but a letter of another work queue stays, unless it is selected by an ID that no letter of this
     /// work queue has. An exchange gives all its queues the same ID.
@@ -201,7 +203,7 @@ impl<'a> Letters<'a> {
             }
 
             let is_selected = self.tally.record(&letter, &self.scope);
-            let is_removed = is_selected && self.scope.purpose != Purpose::Read;
+            let is_removed = is_selected && matches!(self.scope.purpose, Purpose::Remove | Purpose::Replay);
             if !is_removed {
                 to_requeue.push(letter.token);
             }

@@ -16,6 +16,7 @@ mod other_queues;
 pub mod overview;
 mod owner;
 mod pending;
+mod renewal;
 mod replay;
 mod room;
 mod room_watch;

@@ -44,7 +44,7 @@ impl<'a> OwnerCheck<'a> {
         }
 
         let all = Selection::default();
-        let mut letters = self.session.letters(&all, Purpose::Read, report)?;
+        let mut letters = self.session.letters(&all, Purpose::Identify, report)?;
 
         // Check the first message before fetching a whole batch. The queue may be somebody's work queue that merely has
         // the name of a dead-letter queue, and fetching would raise the delivery count of its tasks.

@@ -3,18 +3,16 @@
 use super::cursor::Cursor;
 use super::letter::Selection;
 use super::letters::{Letters, Purpose, Scope};
+use super::renewal;
 use super::room_watch::RoomWatch;
 use crate::config::Config;
 use std::time::{Duration, Instant, SystemTime};
 use wq_amqp::connector::{Connector, RetryFor};
 use wq_amqp::{BrokerVersion, Channel, Connection, Declared, Properties};
 use wq_base::output::Report;
-use wq_base::{Fault, Kind, jittered, terms};
+use wq_base::{Fault, Kind, jittered};
 use wq_observer::observe::readers;
-use wq_queue::queues::{
-    Declare, DefaultType, Destination, QueueName, QueueType, WorkQueue, describe_delivery_limit,
-    inspect,
-};
+use wq_queue::queues::{Declare, Destination, QueueName, QueueType, inspect};
 
 /// How long the connection stays open after a signal, so that the broker can confirm replayed tasks
 /// and the dead letters can be acknowledged or requeued.
@@ -28,9 +26,6 @@ const RECOUNT_DELAY: Duration = Duration::from_millis(200);
 
 /// The first RabbitMQ version in which a nack does not count towards a quorum queue's delivery limit.
 const FIRST_WITH_FREE_REQUEUES: BrokerVersion = (4, 3);
-
-/// The first RabbitMQ version whose quorum queues have a delivery limit by default.
-const FIRST_WITH_DELIVERY_LIMIT: BrokerVersion = (4, 0);
 
 /// The result of waiting until no other client reads the dead-letter queue.
 #[derive(Default)]
@@ -125,18 +120,16 @@ impl<'a> Session<'a> {
         report: &Report,
     ) -> Result<Letters<'_>, Fault> {
         let Turn { cursor, has_waited } = match &self.channel {
-            Some(channel) => self.wait_for_turn(channel, report)?,
+            Some(channel) if purpose == Purpose::Identify => self.wait_for_turn(channel, report)?,
+            Some(channel) => self.wait_for_turn_and_renew(channel, report)?,
             None => Turn::default(),
         };
-        if cursor.is_some() && self.may_wear_out_letters() {
-            report.warn_always(&describe_delivery_limit(self.queue));
-        }
 
         // Do not remove tasks that failed while this command waited for another reader. The cutoff time relies on the
         // workers' clocks, so it is set only after such a wait. Otherwise new failures are beyond the cursor's end.
         let failed_before = match purpose {
             Purpose::Remove | Purpose::Replay if has_waited => Some(self.began),
-            Purpose::Remove | Purpose::Replay | Purpose::Read => None,
+            Purpose::Remove | Purpose::Replay | Purpose::Read | Purpose::Identify => None,
         };
 
         let scope = Scope {
@@ -181,34 +174,6 @@ impl<'a> Session<'a> {
             || (may_declare && self.connection.share().channel().is_ok_and(is_classic))
     }
 
-    /// Whether each read is known to count towards a delivery limit of the queue. A policy may have lifted that limit.
-    /// The dead-letter queue of a job is always our own.
-    fn may_wear_out_letters(&self) -> bool {
-        let versions = FIRST_WITH_DELIVERY_LIMIT..FIRST_WITH_FREE_REQUEUES;
-        let may_declare = self.config.queue.declare == Declare::Yes;
-        if !versions.contains(&self.connection.version()) || !may_declare || terms::is_job() {
-            return false;
-        }
-
-        // A refusal that quotes text outside ASCII can break its connection, which must not be the reading connection.
-        let Ok(mut connection) = self.connector.without_retries().connect() else {
-            return false;
-        };
-        connection.hide_latency();
-
-        let queue = WorkQueue {
-            name: self.queue.clone(),
-            queue_type: None,
-            default_type: DefaultType::OfVhost,
-            max_priority: None,
-            declare: Declare::Yes,
-        };
-        let known = queue.open(&mut connection).map(|(_, known)| known);
-        let _ = connection.close();
-
-        known.is_ok_and(|known| known.may_limit_deliveries())
-    }
-
     pub(super) fn watch_room(&self, report: &Report) -> Option<RoomWatch<'a>> {
         RoomWatch::open(
             self.config,
@@ -225,6 +190,28 @@ impl<'a> Session<'a> {
             None => Declared::default(),
         };
         Ok(readers(&self.connection, queue, counts) > 0)
+    }
+
+    /// Like [`Self::wait_for_turn`], but first replaces the letters with copies if they are near the delivery limit.
+    fn wait_for_turn_and_renew<'s>(
+        &'s self,
+        channel: &'s Channel,
+        report: &Report,
+    ) -> Result<Turn<'s>, Fault> {
+        let mut first_turn = self.wait_for_turn(channel, report)?;
+        let Some(cursor) = first_turn.cursor.take_if(|cursor| renewal::is_due(cursor)) else {
+            return Ok(first_turn);
+        };
+
+        match renewal::renew(cursor, self.queue, &self.connector) {
+            Ok(()) => {}
+            Err(fault) if fault.kind == Kind::Interrupted => return Err(fault),
+            Err(fault) => report.warn_always(&renewal::describe_failure(self.queue, &fault)),
+        }
+
+        let mut turn = self.wait_for_turn(channel, report)?;
+        turn.has_waited |= first_turn.has_waited;
+        Ok(turn)
     }
 
     /// Waits until no other client reads the queue, and opens a cursor. The turn has no cursor if the queue is empty.

@@ -137,6 +137,18 @@ impl Properties {
         Self(new)
     }
 
+    /// Like [`Self::for_republish`], for a copy that replaces a dead letter in its queue. Keeps the headers in which the
+    /// broker has recorded the letter's origin.
+    pub fn for_renewal(&self) -> Self {
+        let copy = self.for_republish();
+        let Some(mut headers) = self.0.headers().clone() else {
+            return copy;
+        };
+
+        headers.retain(|name, _| !is_broker_header(name) || is_death_header(name));
+        Self(copy.0.with_headers(headers))
+    }
+
     /// Removes a header.
     pub fn without_header(self, name: &str) -> Self {
         let Some(mut headers) = self.0.headers().clone() else {
@@ -213,10 +225,13 @@ thread_local! {
 fn is_broker_header(name: &str) -> bool {
     name.eq_ignore_ascii_case("CC")
         || name.eq_ignore_ascii_case("BCC")
-        || name == "x-death"
-        || name.starts_with("x-first-death-")
-        || name.starts_with("x-last-death-")
+        || is_death_header(name)
         || ["x-delivery-count", "x-acquired-count"].contains(&name)
+}
+
+/// Whether the broker adds this header when it dead-letters a message.
+fn is_death_header(name: &str) -> bool {
+    name == "x-death" || name.starts_with("x-first-death-") || name.starts_with("x-last-death-")
 }
 
 /// Formats a string, number or boolean as text. Returns `None` for any other type of value.

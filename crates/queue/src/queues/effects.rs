@@ -1,7 +1,6 @@
 //! What the arguments of another program's queue mean for its tasks.
 
 use super::existing::{DELIVERY_LIMIT_ARGUMENT, EXPIRIES, LENGTH_LIMITS, OVERFLOW, PRIORITY, TYPE};
-use super::name::QueueName;
 use super::queue_type::{DELIVERY_LIMIT, QueueType};
 use super::work_queue::{Declare, KnownQueue, WorkQueue};
 use std::time::Duration;
@@ -107,14 +106,5 @@ pub const END_OF_WAIT: &str =
 pub fn describe_wait_for_owner(queue: &str) -> String {
     format!(
         "queue `{queue}` is gone, and had a type or arguments of its own; waiting for its owner to declare it again"
-    )
-}
-
-/// Explains how reading the dead-letter queue `name` can lose letters. See [`KnownQueue::may_limit_deliveries`].
-pub fn describe_delivery_limit(name: &QueueName) -> String {
-    format!(
-        "before RabbitMQ 4.3, each reading of the quorum queue `{name}` counts as a delivery, and the broker discards a \
-         letter beyond its delivery limit (20 by default); unless you have done so, give the queue a policy with \
-         {{\"delivery-limit\": -1}}, and no `x-delivery-limit`"
     )
 }

@@ -28,7 +28,7 @@ pub use cancelled::{Cancellation, Cancelled};
 pub use defaults::DefaultType;
 pub use destination::Destination;
 pub use durability::{NEW_QUEUE_SYNC_TIME, make_durable, may_lose_new_queue};
-pub use effects::{END_OF_WAIT, describe_delivery_limit, describe_wait_for_owner};
+pub use effects::{END_OF_WAIT, describe_wait_for_owner};
 pub use index::{GUESSED_DELAYS, Index, IndexWriter, OptionalQueue};
 pub use lock::lock;
 pub use majority::{describe_missing_leader, inspect_work_queue, verify_zeros};

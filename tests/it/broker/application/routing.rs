@@ -1,7 +1,7 @@
 //! A task keeps its routing key, and stays with its queue.
 
 use super::shell;
-use crate::env::{self, Version, replay};
+use crate::env::{replay};
 
 #[test]
 #[ignore = "needs pika"]
@@ -127,19 +127,12 @@ $ worker delete --yes -q $Q-b && worker delete --yes -q $Q-c && app delete $Q-fa
 
 #[test]
 #[ignore = "needs pika"]
-fn reading_warns_only_where_it_counts_towards_a_delivery_limit() {
-    let version = env::shared().version();
-    let count = u8::from((Version(4, 0, 0)..Version(4, 3, 0)).contains(&version));
-
-    replay(&mut shell(), &format!("
-$ fail() {{ new_task a && worker --retries 0 --max-tasks 1 \"$@\" -- false; }}
-$ warnings() {{ for words in list replay; do worker dead $words --quiet \"$@\" 2>&1 | grep -c delivery-limit; done | xargs; }}
-$ app queue $Q-failed x-queue-type=quorum && fail --dead-letter-queue $Q-failed; warnings --dead-letter-queue $Q-failed || true
-{count} {count}
-## Neither our own dead-letter queues nor a classic queue have a limit.
-$ app delete $Q-failed && app queue $Q-failed x-max-length=9 && fail --dead-letter-queue $Q-failed; warnings --dead-letter-queue $Q-failed || true
-0 0
-$ app delete $Q-failed && app delete $Q && app queue $Q x-queue-type=quorum && fail; warnings || true
-0 0
-"));
+fn letters_in_a_quorum_queue_outlive_its_delivery_limit_in_order() {
+    replay(&mut shell(), "
+$ app queue $Q-failed x-queue-type=quorum x-delivery-limit=12 && app queue $Q && seq 30 | new_task --quiet -f -
+$ worker --quiet --retries 0 --exit-when-empty --dead-letter-queue $Q-failed -- false
+[exit 1]
+$ for _ in $(seq 25); do worker dead list --bodies --dead-letter-queue $Q-failed 2>&1 | diff - <(seq 30) || break; done > diff
+$ ! grep . diff && worker dead replay --quiet --dead-letter-queue $Q-failed && app holds $Q 30 && app delete $Q-failed
+");
 }
