@@ -1,7 +1,7 @@
 # A broker and three workers, for Docker Compose v2 and docker-compose from 1.28 on:
 #
 #   docker compose -f contrib/compose.yaml up -d
-#   docker compose -f contrib/compose.yaml run --rm worker new_task --queue-type quorum 'A very hard task...'
+#   docker compose -f contrib/compose.yaml run --rm worker new_task 'A very hard task...'
 #   docker compose -f contrib/compose.yaml logs -f worker
 #   docker compose -f contrib/compose.yaml run --rm worker worker status
 #   docker compose -f contrib/compose.yaml down        # with -v the queue goes, too
@@ -32,9 +32,8 @@ services:
     image: ${WORKER_IMAGE:-work-queue}
     build: ..
     # Without a command, the workers only simulate work and mark every task as done. To run yours:
-    # ["worker", "--queue-type", "quorum", "--timeout", "10m", "--", "COMMAND", "{}"]
-    # A classic queue can lose its latest tasks in a power cut.
-    command: ["worker", "--queue-type", "quorum"]
+    # ["worker", "--timeout", "10m", "--", "COMMAND", "{}"]
+    command: ["worker"]
     environment:
       AMQP_URL: amqp://${BROKER_USER:-guest}:${BROKER_PASSWORD:-guest}@broker:5672
     depends_on:

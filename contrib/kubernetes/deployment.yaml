@@ -42,8 +42,6 @@ spec:
             - worker
             - --metrics=0.0.0.0:9090
             - --log-format=json
-            # A classic queue can lose its latest tasks in a power cut.
-            - --queue-type=quorum
             - --concurrency=2
             - --timeout=5m
             - --circuit-breaker=10m

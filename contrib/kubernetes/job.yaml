@@ -15,12 +15,13 @@ metadata:
 spec:
   # No `completions`: the workers themselves know when the queue is finished.
   parallelism: 4
-  # A pod that is killed or stopped early does not exit with 0, so it is replaced.
+  # A pod that is killed or stopped early does not exit with 0, so it is replaced. A pod that has
+  # made a dead letter exits with 1, but only once the queue is finished: see `worker dead`.
   backoffLimit: 20
   podFailurePolicy:
     rules:
       # What does not get better by trying again: wrong usage, the queue's properties, refused
-      # credentials, an unusable set-up.
+      # credentials, an unusable set-up. Leave out 1, or a bad task would end the other pods.
       - action: FailJob
         onExitCodes:
           containerName: worker
@@ -54,8 +55,6 @@ spec:
           args:
             - worker
             - --log-format=json
-            # A classic queue can lose its latest tasks in a power cut.
-            - --queue-type=quorum
             - --until-done
             - --timeout=5m
             - --circuit-breaker=10m

@@ -2,8 +2,8 @@
 # taken away in the middle of one.
 #
 # The secret is that of deployment.yaml; KEDA reads the length of the queue with the same URL. It takes
-# a single one: where workers have a list of nodes, give KEDA a key of its own in the secret. Tasks of
-# more than half an hour need a setting on brokers before 4.3: docs/reference/brokers.md.
+# a single one: where workers have a list of nodes, give KEDA a key of its own in the secret. For
+# tasks of more than half an hour, see "Long tasks" in docs/reference/brokers.md.
 #
 # KEDA does not see `worker pause`, and would start maxReplicaCount idle pods. Pause KEDA instead:
 #
@@ -47,6 +47,7 @@ spec:
         name: work-queue
   jobTargetRef:
     # The task of a pod that was killed is in the queue again, for which KEDA makes another.
+    # A task that becomes a dead letter fails only its own Job.
     backoffLimit: 0
     template:
       metadata:
@@ -71,8 +72,6 @@ spec:
             args:
               - worker
               - --log-format=json
-              # A classic queue can lose its latest tasks in a power cut.
-              - --queue-type=quorum
               - --max-tasks=1
               - --exit-when-empty
               - --retry-for=5m

@@ -220,10 +220,17 @@ impl Confirms<'_> {
             };
 
             match event {
-                PublishEvent::Settled { confirm: Confirm::Nack, .. } => {
+                PublishEvent::Settled {
+                    confirm: Confirm::Nack,
+                    ..
+                } => {
                     return Outcome::NotAccepted.or_blocked(blocked_reason);
                 }
-                PublishEvent::Settled { tag, multiple: true, .. } => tags.retain(|open| *open > tag),
+                PublishEvent::Settled {
+                    tag,
+                    multiple: true,
+                    ..
+                } => tags.retain(|open| *open > tag),
                 PublishEvent::Settled { tag, .. } => drop(tags.remove(&tag)),
                 PublishEvent::Returned { .. } => is_routed = false,
                 PublishEvent::Blocked(reason) => blocked_reason = Some(reason),

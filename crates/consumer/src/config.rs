@@ -21,7 +21,8 @@ pub struct Config {
     /// Whether the command gets its task on stdin although the user did not ask for that. This is the fallback for a
     /// command without a placeholder such as `{}`.
     pub defaults_to_stdin: bool,
-    /// Whether the worker exits with 1 if a task has failed permanently (`--fail`).
+    /// Whether every permanent failure gives exit code 1, not only the dead letters of a worker that ends by itself
+    /// (`--fail`).
     pub fail: bool,
     pub role: Role,
     /// The template of `--output`.

@@ -106,6 +106,7 @@ pub(super) struct Transcript {
     has_waited: bool,
     /// Whether a task has failed permanently on this worker.
     pub has_given_up: bool,
+    pub has_dead_letter: bool,
     /// The number of failed attempts that the worker has reported since the main loop last read this field.
     pub failures: u32,
     /// The worker's warnings that some consumer of the queue does not reply to status requests. They are kept here
@@ -129,6 +130,7 @@ impl Transcript {
             messages: Vec::new(),
             has_waited: false,
             has_given_up: false,
+            has_dead_letter: false,
             failures: 0,
             silent_consumers: Vec::new(),
             reason: None,
@@ -300,6 +302,7 @@ impl<'a> Output<'a> {
             Tag::NoProgram => transcript.lacks_program = true,
             Tag::NoRoom => transcript.lacks_room = true,
             Tag::GaveUp => transcript.has_given_up = true,
+            Tag::DeadLetter => transcript.has_dead_letter = true,
             Tag::Failed => transcript.failures += 1,
             Tag::SilentConsumer => transcript.silent_consumers.push(text),
             Tag::Slots => transcript.slots = text.parse().ok(),

@@ -15,6 +15,9 @@ mod command;
 /// Results sent through direct reply-to.
 mod direct_reply_to;
 
+/// What the exit code says about failed and remaining tasks.
+mod exit_codes;
+
 /// Tasks whose command fails or kills its worker.
 mod failures;
 

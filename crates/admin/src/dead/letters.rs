@@ -203,7 +203,8 @@ impl<'a> Letters<'a> {
             }
 
             let is_selected = self.tally.record(&letter, &self.scope);
-            let is_removed = is_selected && matches!(self.scope.purpose, Purpose::Remove | Purpose::Replay);
+            let is_removed =
+                is_selected && matches!(self.scope.purpose, Purpose::Remove | Purpose::Replay);
             if !is_removed {
                 to_requeue.push(letter.token);
             }

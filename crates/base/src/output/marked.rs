@@ -32,6 +32,8 @@ pub enum Tag {
     Totals,
     /// A task has failed permanently, which makes a worker with `--fail` exit with an error.
     GaveUp,
+    /// A task has become a dead letter.
+    DeadLetter,
     /// An attempt to run a task has failed.
     Failed,
     /// The message is a warning that one of the queue's consumers does not reply to requests, perhaps because its host

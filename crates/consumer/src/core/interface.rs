@@ -265,6 +265,13 @@ pub enum StopReason {
     Failed,
 }
 
+impl StopReason {
+    /// Whether the worker has ended by itself, as one of its options asks.
+    pub(crate) fn is_voluntary(self) -> bool {
+        matches!(self, Self::MaxTasks | Self::Empty | Self::Done | Self::Idle)
+    }
+}
+
 /// How a worker stopped.
 #[derive(Clone, Debug)]
 pub struct Exit {
@@ -273,6 +280,9 @@ pub struct Exit {
     /// The number of tasks that were reported as done but then requeued, because the broker did not confirm their
     /// results.
     pub requeued_done: u64,
+    /// Whether the worker leaves tasks that the count of the work queue may not show: retries, and tasks that it has
+    /// just requeued.
+    pub leaves_tasks: bool,
 }
 
 /// Something that happened to a task. The names are those of the JSON events.

@@ -395,6 +395,7 @@ impl Worker {
         }
         if let Some(token) = token {
             self.consumer.settled(token);
+            self.stop.on_requeue();
             self.act(WorkerAction::Requeue(token));
         }
     }

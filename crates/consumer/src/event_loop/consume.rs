@@ -33,6 +33,7 @@ impl EventLoop<'_> {
 
             match self.run_channels(&mut connection) {
                 Ok(exit) => {
+                    self.remainder = self.count_remainder(&connection, &exit);
                     self.close(connection, exit.reason);
                     return exit;
                 }

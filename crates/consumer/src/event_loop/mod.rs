@@ -10,10 +10,12 @@
 //! - `ledger` records outcomes for `worker run`, and obeys its notices.
 //! - `observe` feeds the reporter, monitoring and `worker status`.
 //! - `preflight` and `shutdown` run before the first task and after the last.
+//! - `exit_code` judges how the worker has ended.
 
 mod actions;
 mod consume;
 mod deleted_queue;
+mod exit_code;
 mod hosted;
 mod ledger;
 mod observe;
@@ -38,6 +40,7 @@ use crate::reporter::Reporter;
 use crate::watcher::Watcher;
 use crate::{fleet, host, reporter};
 use crossbeam_channel::Receiver;
+use exit_code::Remainder;
 use observe::Statistics;
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -72,6 +75,7 @@ pub(crate) struct EventLoop<'a> {
     monitoring: Monitoring,
     recorder: Option<Recorder>,
     statistics: Statistics,
+    remainder: Remainder,
     fleet: Fleet,
     fleet_threads: Threads,
     has_stalled: Arc<AtomicBool>,
@@ -135,6 +139,7 @@ impl<'a> EventLoop<'a> {
             monitoring,
             recorder,
             statistics: Statistics::new(),
+            remainder: Remainder::default(),
             has_stalled: hosted::stall_flag(config),
             fleet: Fleet::new(fleet_settings(config), Instant::now()),
             fleet_threads: Threads::new(connector, queue.name.clone(), Arc::new(on_notice)),

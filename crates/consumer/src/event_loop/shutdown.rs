@@ -1,11 +1,11 @@
-//! The steps after the last task: closing persistent commands, the summary and the exit code.
+//! The steps after the last task: closing persistent commands, and the summary.
 
 use super::EventLoop;
 use crate::core::{Exit, Input, StopReason};
 use crate::inbox::Incoming;
 use crossbeam_channel::{after, select};
 use std::time::{Duration, Instant};
-use wq_base::{ExitCode, Fault, Kind, counted};
+use wq_base::{ExitCode, Fault, Kind};
 use wq_slots::{SlotMessage, StopSignal};
 
 /// How long a slot may take to report that its command was killed.
@@ -42,11 +42,7 @@ impl EventLoop<'_> {
         let problems = self.close_persistent_commands();
         let impact = self.report_closing_problems(problems);
 
-        let is_voluntary = matches!(
-            exit.reason,
-            StopReason::MaxTasks | StopReason::Empty | StopReason::Done | StopReason::Idle
-        );
-        if is_voluntary && !self.core.was_signalled() {
+        if exit.reason.is_voluntary() && !self.core.was_signalled() {
             self.wait_for_rate_interval();
         }
 
@@ -89,76 +85,6 @@ impl EventLoop<'_> {
         if self.core.has_consumed() {
             self.reporter.summary(counters, requeued_done);
         }
-    }
-
-    /// Returns the exit code or error of a worker that has stopped for `reason`. `has_doubtful_results` means that a
-    /// persistent command may have given wrong replies.
-    fn exit_code(&self, reason: StopReason, has_doubtful_results: bool) -> Result<ExitCode, Fault> {
-        if self.config.role.belongs_to_run() {
-            // In a `worker run`, failed tasks do not affect this exit code, because the run judges them itself. The
-            // exit code is `FAILURE` only to tell the run about doubtful results, which the run cannot know otherwise.
-            return Ok(match reason {
-                StopReason::Done if has_doubtful_results => ExitCode::FAILURE,
-                StopReason::Done => ExitCode::DONE,
-                _ => ExitCode::NOT_ACCEPTED,
-            });
-        }
-
-        if self.config.core.exit.until_done.is_some()
-            && let Some(fault) = self.until_done_fault(reason)
-        {
-            return Err(fault);
-        }
-        if reason == StopReason::Interrupted {
-            return Ok(ExitCode::INTERRUPTED);
-        }
-        if let Some(fault) = self.reporter.write_error() {
-            return Err(fault);
-        }
-
-        if !self.config.fail {
-            return Ok(ExitCode::DONE);
-        }
-        if self.has_failed_tasks(reason) {
-            self.reporter.explain_failure(self.statistics.counters());
-            return Ok(ExitCode::FAILURE);
-        }
-        if has_doubtful_results {
-            return Ok(ExitCode::FAILURE);
-        }
-        Ok(ExitCode::DONE)
-    }
-
-    /// Whether this worker, which has stopped for `reason`, has given up on a task in a way that counts for `--fail`.
-    fn has_failed_tasks(&self, reason: StopReason) -> bool {
-        let mut counters = *self.statistics.counters();
-        // At the end of a job, `until_done_fault` judges the dead letters that are still in their queue. This worker's
-        // own count is ignored, because the user may since have resent those tasks successfully.
-        if reason == StopReason::Done {
-            counters.dead_lettered = 0;
-        }
-        counters.has_given_up(self.config.core.ack)
-    }
-
-    /// Returns the error with which a worker with `--until-done` exits, if any. It is an error to stop before the job
-    /// is known to be finished. With `--fail`, it is also an error if the finished job has dead letters.
-    fn until_done_fault(&self, reason: StopReason) -> Option<Fault> {
-        let queue = &self.config.queue.name;
-        if reason != StopReason::Done {
-            let text =
-                format!("stopped before queue `{queue}` was known to be finished (--until-done)");
-            return Some(Fault::new(Kind::NotAccepted, text));
-        }
-
-        let letters = match self.core.dead_letters_at_end() {
-            _ if !self.config.fail => return None,
-            Some(0) => return None,
-            Some(count) => format!("with {}", counted(count, "dead letter")),
-            None => "but its dead letters cannot be counted".to_owned(),
-        };
-        let hint = queue.dead_letter_hint(&self.config.core.dead_letters, "dead");
-        let text = format!("queue `{queue}` is finished, {letters} (--fail); see `{hint}`");
-        Some(Fault::new(Kind::Other, text))
     }
 
     pub(super) fn close_history(&mut self, reason: StopReason) {

@@ -180,6 +180,7 @@ impl<'a> Reporter<'a> {
                 self.flush();
                 self.report.tell_launcher(Tag::Failed, "");
             }
+            (TaskEvent::DeadLettered { .. }, _) => self.report.tell_launcher(Tag::DeadLetter, ""),
             _ => {}
         }
     }
@@ -365,14 +366,13 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// Prints why `--fail` makes the worker exit with 1. This is needed only with `--quiet`, which suppresses the
+    /// Prints why failed tasks make the worker exit with 1. This is needed only with `--quiet`, which suppresses the
     /// summary.
     pub(crate) fn explain_failure(&self, counters: &Counters) {
         if self.report.is_quiet() {
             let totals = summary::totals(counters, &self.settings);
-            self.report.error(&anyhow::anyhow!(
-                "some tasks failed permanently (--fail); {totals}"
-            ));
+            self.report
+                .error(&anyhow::anyhow!("some tasks failed permanently; {totals}"));
         }
     }
 

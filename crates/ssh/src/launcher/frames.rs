@@ -117,6 +117,9 @@ impl Launcher<'_> {
         if transcript.has_given_up {
             self.supervisor.on_given_up();
         }
+        if transcript.has_dead_letter {
+            self.supervisor.on_dead_letter();
+        }
         for _ in 0..std::mem::take(&mut transcript.failures) {
             self.supervisor.on_task_failed();
         }

@@ -157,6 +157,7 @@ fn launch(
         SupervisorSettings {
             // `worker run` counts the failures itself from the recorded outcomes, even those of a lost host.
             counts_failures: config.settings.counts_failures && sink.is_none(),
+            counts_dead_letters: config.settings.counts_dead_letters && sink.is_none(),
             ..config.settings
         },
         Link {

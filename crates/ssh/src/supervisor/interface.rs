@@ -11,11 +11,14 @@ use wq_base::ExitCode;
 #[derive(Clone, Copy, Debug)]
 pub struct SupervisorSettings {
     pub until_done: bool,
+    pub exit_when_empty: bool,
     /// Whether `--max-tasks` was given. That number applies to each host separately, so `worker -S` then waits for
     /// hosts that are still connecting, even after other workers have exited.
     pub has_max_tasks: bool,
     /// Whether the exit code must reflect tasks that failed permanently on any host (`--fail`).
     pub counts_failures: bool,
+    /// Whether a dead letter on any host makes a job fail that ends by itself, even if that host's worker was lost.
+    pub counts_dead_letters: bool,
     /// The extra time that a worker may need to exit after the job has finished, for shutting down its persistent
     /// commands and for finishing its wait for the rate limit (`--rate`).
     pub closing_time: Duration,
@@ -86,8 +89,8 @@ impl Exit {
     pub(crate) fn is_normal(&self, reason: Reason) -> bool {
         match self.code {
             ExitCode::DONE | ExitCode::NOT_ACCEPTED | ExitCode::INTERRUPTED => true,
-            // `FAILURE` has two meanings: the worker itself has failed, or some tasks have failed under `--fail`. Only
-            // the second is a normal exit.
+            // `FAILURE` has two meanings: the worker itself has failed, or some tasks have failed. Only the second
+            // is a normal exit.
             ExitCode::FAILURE => reason != Reason::Failed,
             _ => false,
         }

@@ -133,6 +133,7 @@ pub(super) struct Supervisor {
     /// Whether any worker has exited because of a signal or `worker stop`.
     was_asked_to_stop: bool,
     given_up: GivenUp,
+    has_dead_letter: bool,
     consumer_reports: Vec<ConsumerReport>,
     actions: VecDeque<(usize, SupervisorAction)>,
 }
@@ -169,6 +170,7 @@ impl Supervisor {
             result: None,
             was_asked_to_stop: false,
             given_up: GivenUp::No,
+            has_dead_letter: false,
             consumer_reports: Vec::new(),
             actions: (0..hosts)
                 .map(|host| (host, SupervisorAction::Connect))
@@ -240,6 +242,11 @@ impl Supervisor {
     /// Records that a task has failed permanently on some worker.
     pub(crate) fn on_given_up(&mut self) {
         self.given_up = GivenUp::Yes;
+    }
+
+    /// Records that some worker has made a dead letter.
+    pub(crate) fn on_dead_letter(&mut self) {
+        self.has_dead_letter = true;
     }
 
     /// Sends `request` to all running workers. After a stop request, hosts without a worker are no longer tried.

@@ -8,7 +8,15 @@ const UNAVAILABLE: ExitCode = ExitCode(69);
 impl Supervisor {
     pub(super) fn verdict(&self) -> Exit {
         let exit = self.verdict_on_hosts();
-        if exit.code != ExitCode::DONE || !self.settings.counts_failures {
+        if exit.code != ExitCode::DONE {
+            return exit;
+        }
+
+        let has_ended_by_itself = !self.was_signalled() && !self.was_asked_to_stop;
+        if self.settings.counts_dead_letters && self.has_dead_letter && has_ended_by_itself {
+            return error(ExitCode::FAILURE, "some tasks failed permanently");
+        }
+        if !self.settings.counts_failures {
             return exit;
         }
 
@@ -43,7 +51,7 @@ impl Supervisor {
             (Some(None), _) => error(UNAVAILABLE, "no host came back within --retry-for"),
             (None, Some(result)) => result.clone(),
             (None, None) if !is_stopped => error(UNAVAILABLE, "no host could be started"),
-            (None, None) if self.settings.until_done => {
+            (None, None) if self.settings.until_done || self.settings.exit_when_empty => {
                 error(ExitCode::NOT_ACCEPTED, "stopped before a host was started")
             }
             (None, None) => Exit {

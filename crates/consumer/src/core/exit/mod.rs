@@ -111,6 +111,11 @@ impl ExitWatch {
         self.election.as_ref()?.dead_letters()
     }
 
+    /// Whether one of this worker's retries has yet to return to the work queue.
+    pub(super) fn awaits_retry(&self, now: Instant) -> bool {
+        self.retries.is_any_pending(now)
+    }
+
     pub(super) fn watcher_id(&self) -> Option<u64> {
         self.election.as_ref().map(Election::id)
     }

@@ -36,6 +36,8 @@ pub(super) struct Stop {
     /// Why the connection was lost during the shutdown.
     connection_loss: Option<Fault>,
     has_lost_output: bool,
+    /// Whether a task was requeued during the shutdown.
+    has_requeued: bool,
     signals: u32,
     escalation: Escalation,
     escalates_at: Option<Instant>,
@@ -64,6 +66,10 @@ impl Stop {
     /// Restarts the time limit for which a stopping worker waits for the broker to confirm its published messages.
     pub(super) fn restart_confirm_timeout(&mut self) {
         self.confirm_deadline = None;
+    }
+
+    pub(super) fn on_requeue(&mut self) {
+        self.has_requeued |= self.reason.is_some();
     }
 
     pub(super) fn record_connection_loss(&mut self, fault: Fault) {
@@ -398,6 +404,7 @@ impl Worker {
             reason,
             fault,
             requeued_done: self.tally.requeued_done,
+            leaves_tasks: self.stop.has_requeued || self.exit.awaits_retry(self.now),
         }));
     }
 

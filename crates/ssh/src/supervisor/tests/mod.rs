@@ -13,6 +13,8 @@ const UNTIL_DONE: SupervisorSettings = SupervisorSettings {
     until_done: true,
     has_max_tasks: false,
     counts_failures: false,
+    counts_dead_letters: true,
+    exit_when_empty: false,
     closing_time: Duration::ZERO,
     retry_for: RetryFor::Forever,
 };
@@ -273,6 +275,16 @@ fn fail_counts_what_a_lost_worker_has_or_may_have_given_up() {
         job.exit(0, 0, None);
         assert_eq!(job.code(), Some(code));
     }
+}
+
+#[test]
+fn the_dead_letter_of_a_lost_worker_fails_a_job_that_ends_by_itself() {
+    let mut job = Supervisor::with(PLAIN, 2);
+    job.on_dead_letter();
+    job.cut(1);
+    job.pass(43, &[0]);
+    job.exit(0, 0, None);
+    assert_eq!(job.code(), Some(1));
 }
 
 #[test]

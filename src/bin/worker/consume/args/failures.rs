@@ -60,11 +60,12 @@ pub struct FailureArgs {
     #[arg(long, value_name = "DUR", value_parser = breaker_mode)]
     pub circuit_breaker: Option<BreakerMode>,
 
-    /// Exit with 1 if a task was dead-lettered or dropped
+    /// Also exit with 1 for dropped tasks, and for the dead letters of other workers
     ///
-    /// A task is dead-lettered when it has failed for good: the broker keeps it for `worker dead`. A task is
-    /// dropped when `--on-failure drop` discards it. With --lines or --json-lines, also exit with 1 if COMMAND had
-    /// to be killed.
+    /// A worker that ends by itself always exits with 1 if it has dead-lettered a task, which the broker then keeps
+    /// for `worker dead`. With this option, so does a worker that is stopped, or has dropped a task under
+    /// `--on-failure drop`. --exit-when-empty and --until-done then also count older dead letters. With --lines or
+    /// --json-lines, also exit with 1 if COMMAND had to be killed.
     #[arg(long)]
     pub fail: bool,
 

@@ -78,14 +78,16 @@ pub struct WorkArgs {
     reply_to: Vec<QueueName>,
 
     /// Exit when no task is waiting and this worker's own retries are done
+    ///
+    /// If the worker is stopped while tasks remain, its exit code is 75. The worker does not wait for other workers'
+    /// tasks and retries, so use --until-done --fail before a step that relies on all tasks.
     #[arg(long)]
     exit_when_empty: bool,
 
     /// Exit when no task is waiting, delayed or running on any worker
     ///
     /// Use this for a job on several machines, where any worker may have to take over the last tasks. The worker
-    /// exits when `worker wait` would return. If the worker stops before then, its exit code is 75. With --fail,
-    /// the exit code is 1 if the queue has dead letters.
+    /// exits when `worker wait` would return. If the worker stops before then, its exit code is 75.
     #[arg(long, conflicts_with_all = ["exit_when_empty", "no_declare"])]
     pub(super) until_done: bool,
 
@@ -174,7 +176,9 @@ impl WorkArgs {
             // With `--until-done`, `--fail` finds failed tasks by checking the dead-letter queue. Failures must then be
             // counted only if failed tasks are dropped, because those never reach that queue.
             counts_failures: self.failures.fail && (!self.until_done || drops),
+            counts_dead_letters: !self.failures.fail,
             until_done: self.until_done,
+            exit_when_empty: self.exit_when_empty,
             has_max_tasks: self.max_tasks.is_some(),
             closing_time: closing_time + self.rate.unwrap_or_default(),
             retry_for,
