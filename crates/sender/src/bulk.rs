@@ -4,6 +4,7 @@ use crate::config::{BulkConfig, Config, MakeConnector};
 use crate::counts::{ResultCounts, SendCounts};
 use crate::halt::{Halt, HaltMode};
 use crate::input::{GroupGuard, Pending, Selection, TaskList};
+use crate::joblog::LoggedTasks;
 use crate::recorder::Recorder;
 use crate::reporter::{Reporter, Summary};
 use crate::results::Printer;
@@ -14,7 +15,9 @@ use crate::{metrics_file, send};
 use crossbeam_channel::{Receiver, select};
 use std::time::Instant;
 use wq_base::output::Report;
-use wq_base::{ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, interruptible, on_signal};
+use wq_base::{
+    ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, counted, interruptible, on_signal,
+};
 
 /// Sends a list of tasks, and writes the `--metrics-file` whether or not sending succeeds.
 pub(crate) fn run(
@@ -56,7 +59,11 @@ fn send_list(
         let _ = signal_sender.send(());
     })?;
     let connector = make_connector(when_interrupted.clone())?;
-    let (mut parts, group_guard) = open(config, files, &when_interrupted, report)?;
+    let Opened {
+        mut parts,
+        group_guard,
+        skipped_failures,
+    } = open(config, files, &when_interrupted, report)?;
 
     let outcome = send::run(&config.send, &config.results, &connector, &mut parts);
     // Make `--group` stop waiting for more lines, so that an incomplete group reaches the `--unsent` file too.
@@ -85,7 +92,15 @@ fn send_list(
     let triggered_halt = parts.pending.is_halted().then_some(config.results.halt);
     report.result()?;
 
-    Ok(exit_code(*counts, results, triggered_halt))
+    let code = exit_code(*counts, results, triggered_halt);
+    if code == ExitCode::DONE && triggered_halt.is_none() && skipped_failures > 0 {
+        let text = format!(
+            "the job log shows {}, which --resume skips; to send such tasks again, use --resume-failed",
+            counted(skipped_failures, "failed task")
+        );
+        return Err(Fault::new(Kind::Other, text));
+    }
+    Ok(code)
 }
 
 /// Returns the counts of the sent tasks, together with those of the input that never became a task. Warns if the lines
@@ -104,14 +119,22 @@ fn final_counts(parts: &Components<'_>) -> SendCounts {
     counts
 }
 
-/// Opens the input and output files of a bulk send, and starts reading the list of tasks in the background. Also
-/// returns a guard: once it is dropped, `--group` stops waiting for more lines.
+/// A bulk send that is ready to start.
+struct Opened<'a> {
+    parts: Components<'a>,
+    /// Once this guard is dropped, `--group` stops waiting for more lines.
+    group_guard: Option<GroupGuard>,
+    /// The number of failed tasks in the job log that `--resume` does not send again.
+    skipped_failures: u64,
+}
+
+/// Opens the input and output files of a bulk send, and starts reading the list of tasks in the background.
 fn open<'a>(
     config: &'a Config,
     files: &BulkConfig,
     when_interrupted: &WhenInterrupted,
     report: &'a mut Report,
-) -> Result<(Components<'a>, Option<GroupGuard>), Fault> {
+) -> Result<Opened<'a>, Fault> {
     let source = files.source.clone();
     let group = files.group;
     let empty = files.empty;
@@ -142,11 +165,14 @@ fn open<'a>(
         None => reporter.show_bar(),
     }
 
+    let logged = printer.take_logged();
+    let skipped_failures = logged.as_ref().map_or(0, LoggedTasks::skipped_failures);
+
     let size = list.size();
     let pipe = list.pipe();
     let group_guard = list.group_guard();
     let chunks = list.read_in_background(Selection {
-        logged: printer.take_logged(),
+        logged,
         sent: sent_bodies,
         needs_total: config.results.halt.is_percentage,
     })?;
@@ -158,7 +184,11 @@ fn open<'a>(
         printer,
         reporter,
     };
-    Ok((parts, group_guard))
+    Ok(Opened {
+        parts,
+        group_guard,
+        skipped_failures,
+    })
 }
 
 /// Returns the exit code of a bulk send that had no fatal error. `halt` is the `--halt` policy, if

@@ -194,6 +194,8 @@ pub struct NewTaskArgs {
     joblog: Option<PathBuf>,
 
     /// Skip the tasks that the job log lists, even those that have failed
+    ///
+    /// The exit code is 1 while the job log shows a failed task.
     #[arg(long, requires = "joblog", requires = "list", conflicts_with_all = ["words", "body_file"], help_heading = "Results")]
     resume: bool,
 

@@ -38,8 +38,9 @@ fn resuming_after_a_kill_sends_only_unlogged_tasks() {
     let arguments = [&arguments[..], &["--resume"]].concat();
     let ended = send_and_wait(broker, &admin.queue, &arguments)
         .ended()
-        .expect(0);
+        .expect(1);
     let ended = ended
+        .says("the job log shows 1 failed task")
         .says("is incomplete and is ignored")
         .says("sent 3, confirmed 3, failed 0, skipped 3; outcomes: done 3, failed 0");
     assert_eq!(ended.stdout, "4\n5\n6\n");
@@ -47,7 +48,7 @@ fn resuming_after_a_kill_sends_only_unlogged_tasks() {
     // `--resume` skips every logged task, including the failed one.
     let ended = send_and_wait(broker, &admin.queue, &arguments)
         .ended()
-        .expect(0);
+        .expect(1);
     ended.says("sent 0, confirmed 0, failed 0, skipped 6");
     // `--resume-failed` accepts a longer list from a pipe.
     let arguments = ["--wait", "-f", "-", "--joblog", log.as_str(), "-k"];
