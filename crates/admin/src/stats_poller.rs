@@ -15,9 +15,15 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct StatsPoller {
     /// When the latest request failed, if it did.
     failed_at: Cell<Option<Instant>>,
+    has_failed: Cell<bool>,
 }
 
 impl StatsPoller {
+    /// Whether any request has failed, so that some calls of [`Self::fetch`] have lacked the counts.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.has_failed.get()
+    }
+
     /// Returns the counts from the management API, or `None` if the API is not configured or is failing. Warns once per
     /// outage.
     pub(crate) fn fetch(
@@ -41,6 +47,8 @@ impl StatsPoller {
             _ => {}
         }
 
+        self.has_failed
+            .update(|has_failed| has_failed || stats.is_err());
         self.failed_at.set(if stats.is_err() {
             Some(Instant::now())
         } else {

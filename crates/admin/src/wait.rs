@@ -2,10 +2,12 @@
 
 use super::config::Config;
 use super::dead::describe_ages;
+use super::management::Management;
 use super::stats_poller::StatsPoller;
 use serde_json::json;
 use std::time::{Duration, Instant};
 use wq_amqp::Connection;
+use wq_amqp::connector::RetryFor;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, counted, terms};
 use wq_observer::completion::core::{ActiveSenders, Completion, OnUnknown, Role};
@@ -14,6 +16,12 @@ use wq_observer::observe::history_reader::{AwaitsUs, SENDER_TIMEOUT};
 use wq_observer::observe::{Count, QueueStats, Snapshot};
 use wq_queue::barrier;
 use wq_queue::queues::Bounds;
+
+/// How long the management API may keep failing once it is all that the verdict lacks. The broker is up then, so a longer
+/// failure is probably a mistake in the API's URL or credentials.
+const API_TIMEOUT: Duration = Duration::from_secs(30);
+
+const API_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Waits until no task of the queue is waiting, running or delayed.
 ///
@@ -24,21 +32,55 @@ pub(super) fn run(
     on_unknown: OnUnknown,
     report: &mut Report,
 ) -> Result<(), Fault> {
-    let queues = config.job_queues();
-    let core = Completion::new(Role::Wait(on_unknown), queues.work.clone(), Instant::now());
     let start_time = match on_unknown {
         OnUnknown::Ignore => Duration::ZERO,
         OnUnknown::KeepWaiting => SENDER_TIMEOUT,
     };
-    let wait = Wait {
-        config,
-        report,
-        stats: StatsPoller::default(),
-        start_deadline: Instant::now() + start_time,
-    };
+    let start_deadline = Instant::now() + start_time;
+    let queues = config.job_queues();
 
-    let snapshot = await_verdict(core, &queues, &config.connector, &wait)?;
-    finish(config, &snapshot, on_unknown, report)
+    loop {
+        let core = Completion::new(Role::Wait(on_unknown), queues.work.clone(), Instant::now());
+        let wait = Wait {
+            config,
+            report,
+            stats: StatsPoller::default(),
+            start_deadline,
+        };
+        let snapshot = await_verdict(core, &queues, &config.connector, &wait)?;
+
+        // Without the API's counts, the verdict may have missed tasks that only the API shows.
+        match &config.management {
+            Some(management) if wait.stats.has_failed() => await_api(config, management, report)?,
+            _ => return finish(config, &snapshot, on_unknown, report),
+        }
+    }
+}
+
+/// Waits until the management API replies. Fails after `--retry-for`, or after [`API_TIMEOUT`] if that has no limit.
+fn await_api(config: &Config, management: &Management, report: &Report) -> Result<(), Fault> {
+    let limit = match config.connector.retry_for {
+        RetryFor::AtMost(limit) => limit,
+        RetryFor::Forever => API_TIMEOUT,
+    };
+    let started = Instant::now();
+    report.note("no task is visible; waiting for the management API to confirm that");
+
+    loop {
+        let fault = match management.queue_stats(&config.queue.name) {
+            Ok(_) => return Ok(()),
+            Err(fault) if fault.kind == Kind::Interrupted => return Err(fault),
+            Err(fault) => fault,
+        };
+
+        if started.elapsed() >= limit {
+            let text = format!(
+                "{fault}; tasks may therefore be left; to do without the API, omit --management and AMQP_MANAGEMENT_URL"
+            );
+            return Err(Fault::new(fault.kind, text));
+        }
+        config.sleep_until(Instant::now() + API_POLL_INTERVAL)?;
+    }
 }
 
 struct Wait<'a> {

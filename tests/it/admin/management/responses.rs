@@ -5,6 +5,8 @@ use crate::env::{self, Admin, Ended, Http, Kind, spawn};
 use rustix::process::Signal;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
@@ -243,4 +245,41 @@ fn speaks_http_1_1_and_reads_chunked_responses() {
     let ended = spawn(command).ended().expect(0);
     assert!(ended.stdout.contains("unacknowledged 7"), "{ended}");
     assert!(server.requests()[0].contains(" HTTP/1.1\r\n"));
+}
+
+#[test]
+fn wait_succeeds_only_once_the_api_has_shown_no_task() {
+    let admin = admin("wait");
+    let wait = |server: &Http| {
+        let mut command = env::on("worker", &env::shared().url, &admin.queue);
+        command.args(["wait", "--retry-for", "1s", "--management", &url(server)]);
+        spawn(command)
+    };
+
+    let broken =
+        Http::serve(|_, mut socket| drop(socket.write_all(http("503 No", "{}").as_bytes())));
+    wait(&broken).ended().expect(69).says("omit --management");
+
+    // The API fails once, then shows a task until the test releases it.
+    let is_held = Arc::new(AtomicBool::new(true));
+    let shows_task = Arc::clone(&is_held);
+    let has_failed = AtomicBool::new(false);
+    let flaky = Http::serve(move |_, mut socket| {
+        let held = u8::from(shows_task.load(Ordering::SeqCst));
+        let counts = format!(r#"{{"messages_unacknowledged": {held}, "items": []}}"#);
+        let status = if has_failed.swap(true, Ordering::SeqCst) {
+            "200 OK"
+        } else {
+            "503 No"
+        };
+        let _ = socket.write_all(http(status, &counts).as_bytes());
+    });
+
+    let mut waiting = wait(&flaky);
+    env::wait_for("further requests", || {
+        (flaky.requests().len() > 6).then_some(())
+    });
+    assert!(!waiting.has_exited());
+    is_held.store(false, Ordering::SeqCst);
+    waiting.ended().expect(0);
 }
