@@ -7,6 +7,7 @@ use crate::role::Role;
 use std::path::PathBuf;
 use std::time::Duration;
 use wq_amqp::connector::Connector;
+use wq_base::{Fault, Kind};
 use wq_queue::queues::WorkQueue;
 use wq_template::OutputTemplate;
 
@@ -16,7 +17,8 @@ pub struct Config {
     pub core: Settings,
     /// How long a worker without a command simulates work for each dot in a task's body (`--dot`).
     pub dot: Duration,
-    /// Whether the user may have forgotten the command, because neither a command nor `--dot` was given.
+    /// Whether the worker would remove tasks without running them, although the user has not asked for that with
+    /// `--dot`.
     pub may_lack_command: bool,
     /// Whether the command gets its task on stdin although the user did not ask for that. This is the fallback for a
     /// command without a placeholder such as `{}`.
@@ -31,4 +33,12 @@ pub struct Config {
     pub metrics: Option<ListenAddress>,
     pub host: HostLimits,
     pub records_history: bool,
+}
+
+/// Returns the error for a worker that has neither a command nor `--dot`, and would remove `tasks`.
+pub fn forgotten_command(tasks: &str) -> Fault {
+    let text = format!(
+        "no COMMAND, so {tasks} would be removed without being run; add `-- COMMAND`, or `--dot 1s` to simulate work"
+    );
+    Fault::new(Kind::Usage, text)
 }

@@ -39,7 +39,7 @@ mod startup;
 mod thread_room;
 mod watcher;
 
-pub use config::Config;
+pub use config::{Config, forgotten_command};
 pub use host::{HostLimits, MinMemory, concurrency, max_load, min_memory};
 pub use monitoring::ListenAddress;
 pub use role::Role;

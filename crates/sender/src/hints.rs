@@ -1,7 +1,6 @@
 //! Warnings for command lines that probably do not mean what they say.
 
 use std::ffi::OsString;
-use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use wq_base::escape;
@@ -32,7 +31,6 @@ pub(crate) fn for_message(words: &[OsString]) -> Option<String> {
     };
 
     match words {
-        [] if stdin_may_have_data() => Some(format!("sending `Hello World!`; {STDIN_HINT}")),
         [dash] if dash == "-" => Some(format!("sending `-` as it is; {STDIN_HINT}")),
         [_, _, ..] if words.iter().all(is_file) => Some(format!(
             "sending the names of {} files as one task; --each sends one task per file",
@@ -46,14 +44,4 @@ pub(crate) fn for_message(words: &[OsString]) -> Option<String> {
             )
         }),
     }
-}
-
-/// Whether stdin is a pipe or a non-empty file, and so may hold input.
-fn stdin_may_have_data() -> bool {
-    use rustix::fs::{FileType, fstat};
-    fstat(io::stdin()).is_ok_and(|stat| match FileType::from_raw_mode(stat.st_mode) {
-        FileType::Fifo => true,
-        FileType::RegularFile => stat.st_size > 0,
-        _ => false,
-    })
 }

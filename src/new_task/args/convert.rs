@@ -103,7 +103,7 @@ impl NewTaskArgs {
     }
 
     /// Returns what this call does: collect results or print their status, send a list, or send a single task.
-    fn mode(&self) -> Mode {
+    pub(super) fn mode(&self) -> Mode {
         if let Some(name) = self.collect.clone() {
             return if self.status {
                 Mode::Status(name)

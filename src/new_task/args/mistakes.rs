@@ -2,9 +2,12 @@
 
 use super::NewTaskArgs;
 use crate::cli::{home_correction, literal_home};
+use rustix::fs::{FileType, fstat};
+use std::io;
 use wq_base::output::LogFormat;
-
+use wq_queue::queues::DEFAULT_QUEUE;
 use wq_sender::joblog::{LogMode, OTHER_FILE, is_other_file};
+use wq_sender::{BodySource, Mode};
 use wq_template::{Syntax, has_placeholder_in_name};
 
 const TAG_IN_JSON: &str =
@@ -16,6 +19,9 @@ const OUTPUT_DIR_PLACEHOLDER: &str = "--output-dir takes no placeholders; give i
 const LIST_AS_MESSAGE: &str = "`:::` and what follows would be sent as one task; if you mean that, quote them as one \
     word; to send each word, write: new_task --each a b c";
 
+const NO_MESSAGE: &str = "no MESSAGE; give the task as an argument, as in: new_task 'Hello World!'; to send stdin, add \
+    `--file -` for a task per line, or `--body-file -` for one task";
+
 impl NewTaskArgs {
     pub(super) fn usage_error(&self) -> Option<String> {
         if self.common.log_format == LogFormat::Json && self.tag {
@@ -23,8 +29,18 @@ impl NewTaskArgs {
         }
 
         self.separator_mistake()
+            .or_else(|| self.lacks_message().then(|| NO_MESSAGE.to_owned()))
             .or_else(|| self.home_mistake())
             .or_else(|| self.destination_mistake().map(str::to_owned))
+    }
+
+    /// Whether the call would send the tutorial's `Hello World!`, although it is not the tutorial's call.
+    fn lacks_message(&self) -> bool {
+        let has_no_words =
+            matches!(self.mode(), Mode::Single(BodySource::Words(words)) if words.is_empty());
+        let is_tutorial =
+            self.common.work_queue().name.as_str() == DEFAULT_QUEUE && !stdin_may_have_data();
+        has_no_words && !is_tutorial
     }
 
     /// Returns the usage error for a separator of GNU parallel, such as `:::`, that would be sent.
@@ -76,4 +92,15 @@ impl NewTaskArgs {
         let joblog = self.joblog.as_deref().filter(|_| is_overwritten);
         joblog.is_some_and(is_other_file).then_some(OTHER_FILE)
     }
+}
+
+/// Whether stdin is a pipe or a file. Under ssh and Node.js, a socket stands for a pipe.
+fn stdin_may_have_data() -> bool {
+    fstat(io::stdin()).is_ok_and(|stat| {
+        let file_type = FileType::from_raw_mode(stat.st_mode);
+        matches!(
+            file_type,
+            FileType::Fifo | FileType::Socket | FileType::RegularFile
+        )
+    })
 }

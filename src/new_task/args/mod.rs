@@ -25,9 +25,9 @@ const USAGE: &str = "new_task [OPTIONS] [MESSAGE]...
 
 /// Put a task on a durable queue
 ///
-/// Sends the words of MESSAGE, joined by spaces, as one task (`Hello World!` by default). Prints `[x] Sent MESSAGE`
-/// only after the broker, which is the RabbitMQ server, has confirmed that it has stored the task. With --file,
-/// sends any number of tasks and prints how many were confirmed.
+/// Sends the words of MESSAGE, joined by spaces, as one task. Prints `[x] Sent MESSAGE` only after the broker, which is
+/// the RabbitMQ server, has confirmed that it has stored the task. With --file, sends any number of tasks and prints
+/// how many were confirmed. As in RabbitMQ's tutorial, a bare `new_task` sends `Hello World!` to `task_queue`.
 #[derive(Debug, Parser)]
 #[command(name = "new_task", version, max_term_width = 100, override_usage = USAGE, group = ArgGroup::new("receives").args(["wait", "collect"]), group = ArgGroup::new("keeps").args(["wait", "results"]))]
 pub struct NewTaskArgs {

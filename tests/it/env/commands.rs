@@ -55,10 +55,13 @@ pub fn piped(broker: &Broker, queue: &str, arguments: &[&str]) -> Running {
     spawn(command)
 }
 
-/// Starts `worker` on `queue` with JSON events, and waits until it consumes.
+/// Starts `worker` on `queue` with JSON events, and waits until it consumes. Without a command, it simulates work.
 pub fn worker(broker: &Broker, queue: &str, arguments: &[&str]) -> Running {
     let mut command = on("worker", &broker.url, queue);
     command.args(["--log-format", "json"]);
+    if !arguments.contains(&"--") && !arguments.contains(&"--dot") {
+        command.args(["--dot", "1s"]);
+    }
     command.args(arguments);
     let mut worker = spawn(command);
     worker.event("waiting");

@@ -1,41 +1,61 @@
 //! Cases in which a worker must not appear to have done work that it has not.
 
-use crate::env::{self, Admin, Broker, Gate, Terminal, sh, spawn, words, worker_with};
+use crate::env::{self, Admin, Broker, Gate, Kind, sh, spawn, words, worker_with};
 use rustix::process::Signal;
+use std::process::Stdio;
 use std::time::Duration;
 
-fn queue_with(tasks: u32) -> Admin {
-    let admin = Admin::new(env::shared(), "forgotten");
-    admin.declare();
-    admin.publish(&env::numbered(tasks).lines().collect::<Vec<_>>());
-    admin.wait_for_ready(tasks);
-    admin
-}
-
 #[test]
-fn a_worker_without_a_command_warns_before_emptying_a_long_queue() {
-    for (tasks, options, warns) in [
-        (101, &[][..], true),
-        (100, &[], false),
-        (101, &["--dot", "1s"], false),
+fn a_worker_without_a_command_leaves_a_named_queue_alone() {
+    let admin = Admin::with_queue(env::shared(), "forgotten", Kind::Plain);
+    admin.publish(&["real"]);
+
+    for (options, code, left) in [
+        (&[][..], 2, 1),
+        (&["--ack", "never"], 0, 1),
+        (&["--dot", "1s"], 0, 0),
     ] {
-        let admin = queue_with(tasks);
         let mut command = env::on("worker", &env::shared().url, &admin.queue);
-        command.args(["--quiet", "--exit-when-empty"]).args(options);
-        let ended = spawn(command).ended().expect(0);
-        assert_eq!(ended.stderr.contains("without being run"), warns, "{ended}");
+        command.arg("--exit-when-empty").args(options);
+        let ended = spawn(command).ended().expect(code);
+
+        assert_eq!(
+            ended.stderr.contains("without being run"),
+            code == 2,
+            "{ended}"
+        );
+        admin.wait_for_ready(left);
     }
 }
 
 #[test]
-#[ignore = "real time"]
-fn interrupting_the_countdown_keeps_all_tasks() {
-    let admin = queue_with(101);
-    let mut terminal = Terminal::run(&env::on("worker", &env::shared().url, &admin.queue), 80, 24);
-    terminal.shows("starting in 5s");
-    terminal.press("\x03");
-    assert_eq!(terminal.ended().0, 0);
-    assert_eq!(admin.ready(), 101);
+fn only_the_tutorials_calls_need_neither_a_command_nor_a_message() {
+    let broker = Broker::private("", "");
+    let admin = Admin::new(&broker, "tutorial");
+    let command = |name: &str| env::on(name, &broker.url, "task_queue");
+    let drain = || {
+        let mut worker = command("worker");
+        worker.arg("--exit-when-empty");
+        spawn(worker).ended()
+    };
+
+    let mut piped = command("new_task");
+    piped.stdin(Stdio::piped());
+    spawn(piped).ended().expect(2).says("--file -");
+    env::new_task(&broker, &admin.queue, &[])
+        .expect(2)
+        .says("no MESSAGE");
+    assert_eq!(
+        spawn(command("new_task")).ended().expect(0).stdout,
+        " [x] Sent Hello World!\n"
+    );
+
+    admin.publish_to("task_queue", &["x"; 100]);
+    drain().expect(2).says("the 101 tasks");
+    assert!(admin.get_from("task_queue").is_some());
+    admin.wait_for_ready_in("task_queue", 100);
+    drain().expect(0).says("100 done");
+    admin.delete_queue("task_queue");
 }
 
 #[test]

@@ -1,11 +1,9 @@
 //! Checks for likely mistakes, before the worker consumes its first task.
 
 use super::EventLoop;
-use crate::config::Config;
+use crate::config::{Config, forgotten_command};
 use crate::core::{Ack, DISTANT, Input, OnFailure};
 use crate::publishing::missing;
-use std::io::{self, IsTerminal as _};
-use std::time::Duration;
 use wq_amqp::Connection;
 use wq_base::{Fault, Kind};
 use wq_observer::completion::check_may_watch;
@@ -15,8 +13,6 @@ use wq_queue::queues::{
 
 /// A queue with more tasks than this probably holds a real job rather than the tutorial's examples.
 const MAX_TUTORIAL_TASKS: u32 = 100;
-
-const COUNTDOWN_SECONDS: u32 = 5;
 
 impl EventLoop<'_> {
     pub(super) fn preflight(&mut self, connection: &mut Connection) -> Result<(), Fault> {
@@ -34,8 +30,8 @@ impl EventLoop<'_> {
             check_may_watch(connection, &queue.name)?;
             self.look_for_delay_queues(connection);
         }
-        if *may_lack_command && core.ack != Ack::Never {
-            self.warn_about_forgotten_command(connection)?;
+        if *may_lack_command {
+            self.refuse_forgotten_command(connection)?;
         }
         if queue.declare == Declare::No && !core.is_simulated {
             self.warn_about_missing_queues(connection)?;
@@ -88,15 +84,13 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Warns if a worker without a command is about to empty a long queue by simulating work. On a terminal, also gives
-    /// the user time to interrupt.
-    fn warn_about_forgotten_command(&mut self, connection: &mut Connection) -> Result<(), Fault> {
+    /// Fails if a worker without a command is about to empty a long queue by simulating work.
+    fn refuse_forgotten_command(&self, connection: &mut Connection) -> Result<(), Fault> {
         let queue = &self.config.queue.name;
         let channel = connection.channel()?;
         let waiting = match channel.count(queue.as_str()) {
             Ok(found) => found.ready,
-            // There is nothing to warn about if the queue is missing, or the account may consume from it but not
-            // inspect it.
+            // The queue is missing, or the account may not inspect it.
             Err(fault) if matches!(fault.kind, Kind::Refused | Kind::Queue) => return Ok(()),
             Err(fault) => return Err(fault),
         };
@@ -105,27 +99,9 @@ impl EventLoop<'_> {
         if waiting <= MAX_TUTORIAL_TASKS {
             return Ok(());
         }
-        self.reporter.warn_always(&format!(
-            "no COMMAND: the {waiting} tasks in queue `{queue}` will be removed without being run; \
-             add `-- COMMAND`, or `--dot 1s` if you mean to simulate work"
-        ));
-        if io::stderr().is_terminal() {
-            self.count_down();
-        }
-        Ok(())
-    }
-
-    /// Gives the user a few seconds to interrupt the worker.
-    fn count_down(&mut self) {
-        for seconds in (1..=COUNTDOWN_SECONDS).rev() {
-            self.reporter
-                .warn_always(&format!("starting in {seconds}s; Ctrl+C keeps the tasks"));
-            if self.wait_until(Duration::from_secs(1), |event_loop| {
-                event_loop.core.is_stopping()
-            }) {
-                break;
-            }
-        }
+        Err(forgotten_command(&format!(
+            "the {waiting} tasks in queue `{queue}`"
+        )))
     }
 
     /// With `--no-declare`, warns if a queue for failed tasks is missing. This is not an error,

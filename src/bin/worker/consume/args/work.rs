@@ -160,6 +160,11 @@ impl WorkArgs {
         Some(format!("{option} works only with --ack after"))
     }
 
+    /// Whether these options let the worker remove tasks, and do not ask for simulated work.
+    pub fn needs_command(&self) -> bool {
+        self.dot.is_none() && self.ack != Ack::Never
+    }
+
     pub fn has_metrics_socket(&self) -> bool {
         matches!(self.metrics, Some(ListenAddress::Unix(_)))
     }
@@ -256,7 +261,7 @@ impl WorkArgs {
             connector,
             core,
             dot: self.dot.unwrap_or(Duration::from_secs(1)),
-            may_lack_command: command.is_none() && self.dot.is_none(),
+            may_lack_command: command.is_none() && self.needs_command(),
             defaults_to_stdin: command.is_some_and(TaskCommand::defaults_to_stdin),
             fail: self.failures.fail,
             role,
