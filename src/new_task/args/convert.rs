@@ -1,6 +1,7 @@
 //! Converts the parsed command line to the components' settings.
 
 use super::NewTaskArgs;
+use std::time::Duration;
 use wq_amqp::connector::Connector;
 use wq_base::output::{LogFormat, Report};
 use wq_base::{Fault, WhenInterrupted};
@@ -12,6 +13,13 @@ use wq_sender::{
     PrinterConfig, Quotes, ReporterConfig, ResultFormat, ResultMode, ResultsConfig, SendConfig,
     check_distinct, hints,
 };
+
+/// The longest expiry that every RabbitMQ accepts, ten years. Named results have an expiry at all because `worker delete`
+/// tells their queues from work queues by that argument.
+const NAMED_RESULTS_EXPIRY: Duration = Duration::from_hours(10 * 365 * 24);
+
+/// How long the results of an interrupted `--wait` stay.
+const ABANDONED_RESULTS_EXPIRY: Duration = Duration::from_hours(7 * 24);
 
 impl NewTaskArgs {
     /// Fails if an option that writes a file names the same file as another option.
@@ -196,6 +204,12 @@ impl NewTaskArgs {
     }
 
     fn results_config(&self) -> ResultsConfig {
+        let default_expiry = if self.results.is_some() {
+            NAMED_RESULTS_EXPIRY
+        } else {
+            ABANDONED_RESULTS_EXPIRY
+        };
+
         ResultsConfig {
             mode: match &self.results {
                 Some(name) => ResultMode::Store(name.clone()),
@@ -203,7 +217,7 @@ impl NewTaskArgs {
                 None => ResultMode::Ignore,
             },
             wait_timeout: self.wait_timeout,
-            expires: self.results_expire,
+            expires: self.results_expire.unwrap_or(default_expiry),
             halt: self.halt,
             ahead: self.ahead,
         }

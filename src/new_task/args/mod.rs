@@ -173,8 +173,11 @@ pub struct NewTaskArgs {
     wait_timeout: Option<Duration>,
 
     /// Delete results that nobody has collected for DUR
-    #[arg(value_parser = results_expire, long, value_name = "DUR", default_value = "7days", requires = "keeps", help_heading = "Results")]
-    results_expire: Duration,
+    ///
+    /// By default, the results of --results stay until they are collected, and those that an interrupted --wait has
+    /// left stay for 7 days.
+    #[arg(value_parser = results_expire, long, value_name = "DUR", requires = "keeps", help_heading = "Results")]
+    results_expire: Option<Duration>,
 
     /// Prefix each line of output with the task's body and a tab
     #[arg(long, requires = "receives", help_heading = "Results")]

@@ -36,6 +36,22 @@ fn results(range: std::ops::RangeInclusive<u32>) -> String {
 }
 
 #[test]
+fn named_results_stay_for_years_but_go_with_their_queue() {
+    let broker = env::shared();
+    let admin = Admin::new(broker, "kept");
+    send(broker, &admin.queue, "a\n", "night");
+
+    let results = format!("{}.results.night", admin.queue);
+    let arguments = broker.queue_info(&results, "arguments");
+    assert!(arguments.contains("315360000000"), "{arguments}");
+
+    let mut delete = env::on("worker", &broker.url, &admin.queue);
+    delete.args(["delete", "--yes"]);
+    env::spawn(delete).ended().expect(0);
+    assert_eq!(broker.queue_info(&results, "arguments"), "not_found");
+}
+
+#[test]
 fn results_are_collected_in_order_over_two_sends() {
     let broker = env::shared();
     let admin = Admin::new(broker, "later");

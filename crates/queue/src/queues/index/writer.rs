@@ -40,7 +40,7 @@ impl IndexWriter {
     }
 
     /// Adds `name` to the index that lists the results queues. Errors are ignored, because unlisted
-    /// results still expire.
+    /// results can still be collected.
     pub fn record_results(&self, name: &ResultsName) {
         let name = name.as_str().to_owned();
         let appended = self
