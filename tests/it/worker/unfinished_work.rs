@@ -5,10 +5,16 @@ use rustix::process::Signal;
 use std::process::Stdio;
 use std::time::Duration;
 
+fn queue_with(tasks: u32) -> Admin {
+    let admin = Admin::with_queue(env::shared(), "forgotten", Kind::Plain);
+    admin.publish(&env::numbered(tasks).lines().collect::<Vec<_>>());
+    admin.wait_for_ready(tasks);
+    admin
+}
+
 #[test]
 fn a_worker_without_a_command_leaves_a_named_queue_alone() {
-    let admin = Admin::with_queue(env::shared(), "forgotten", Kind::Plain);
-    admin.publish(&["real"]);
+    let admin = queue_with(1);
 
     for (options, code, left) in [
         (&[][..], 2, 1),

@@ -104,7 +104,7 @@ impl Worker {
 
     /// Whether the worker may prefetch as many tasks as its estimate suggests, provided that no long task runs.
     pub(super) fn allows_auto_prefetch(&self) -> bool {
-        !self.estimator.has_priorities()
+        !self.estimator.is_ruled_out()
             && !self.tally.cannot_copy
             && !self.health.is_probing()
             && (self.settings.transfers || !self.budget.is_limited())

@@ -52,7 +52,8 @@ pub enum PrefetchMode {
     Fixed,
     /// The count follows the measured run time and round-trip time (`--prefetch auto`).
     Auto,
-    /// Like `Auto`, except that the prefetch count stays fixed on a queue whose arguments call for that.
+    /// Like `Auto`, except that the prefetch count stays fixed if the queue's arguments or its tasks' routing keys call
+    /// for that.
     AutoUnlessOrdered,
 }
 

@@ -1,7 +1,7 @@
 //! A task keeps its routing key, and stays with its queue.
 
 use super::shell;
-use crate::env::replay;
+use crate::env::{self, replay};
 
 #[test]
 #[ignore = "needs pika"]

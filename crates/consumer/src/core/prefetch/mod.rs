@@ -71,13 +71,16 @@ pub(super) struct Estimator {
     fresh_samples: usize,
     mean_body_size: usize,
     sends_results: bool,
-    has_priorities: bool,
+    /// Whether tasks that have come through a named exchange rule out prefetching.
+    keeps_routing_keys: bool,
+    is_ruled_out: bool,
 }
 
 impl Estimator {
     pub(super) fn new(mode: PrefetchMode) -> Self {
         Self {
             is_enabled: mode != PrefetchMode::Fixed,
+            keeps_routing_keys: mode == PrefetchMode::AutoUnlessOrdered,
             ..Self::default()
         }
     }
@@ -102,10 +105,11 @@ impl Estimator {
         self.round_trip
     }
 
-    /// Whether a task with a priority has been delivered. If so, the worker should not prefetch, because a task in the
-    /// queue may be more urgent than a prefetched task.
-    pub(super) fn has_priorities(&self) -> bool {
-        self.has_priorities
+    /// Whether a delivered task has shown that the worker should not prefetch. If tasks have priorities, a task in the
+    /// queue may be more urgent than a prefetched task. And if a task has come through a named exchange, the copy that
+    /// returns it to the queue would reach other consumers without its routing key.
+    pub(super) fn is_ruled_out(&self) -> bool {
+        self.is_ruled_out
     }
 
     /// Stops prefetching until enough new run times are measured.
@@ -139,7 +143,8 @@ impl Estimator {
             mean => mean - mean / SIZE_SAMPLES + size / SIZE_SAMPLES,
         };
         self.sends_results |= task.properties.reply_to().is_some();
-        self.has_priorities |= task.properties.priority() > Some(0);
+        self.is_ruled_out |= task.properties.priority() > Some(0)
+            || (self.keeps_routing_keys && task.origin().is_some());
     }
 
     /// Records the run time of a task, and updates the number of tasks to prefetch.

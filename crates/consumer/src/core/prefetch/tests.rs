@@ -102,3 +102,23 @@ fn large_bodies_reduce_the_target() {
     assert_eq!(target(40 << 20, 1), 0);
     assert_eq!(target(1000, 99), MAX_TASKS);
 }
+
+#[test]
+fn a_task_from_a_named_exchange_rules_out_only_the_default_prefetch() {
+    let origin = wq_amqp::origin::Origin {
+        exchange: "amq.topic".to_owned(),
+        routing_key: "order.created".to_owned(),
+    };
+    let direct = crate::core::testing::task("x");
+    let routed = direct.with(origin.record_in(direct.properties.clone()));
+
+    for (mode, task, is_ruled_out) in [
+        (PrefetchMode::AutoUnlessOrdered, &direct, false),
+        (PrefetchMode::AutoUnlessOrdered, &routed, true),
+        (PrefetchMode::Auto, &routed, false),
+    ] {
+        let mut estimator = Estimator::new(mode);
+        estimator.record_delivery(task);
+        assert_eq!(estimator.is_ruled_out(), is_ruled_out, "{mode:?}");
+    }
+}
