@@ -8,7 +8,7 @@ use std::time::Duration;
 use wq_amqp::connector::Connector;
 use wq_base::{Fault, Kind};
 use wq_queue::queues::QueueName;
-use wq_queue::task::headers::is_near_delivery_limit;
+use wq_queue::task::headers::{has_outlived_delivery_limit, is_near_delivery_limit};
 
 /// How long the broker may take to confirm the copies of one batch.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);
@@ -16,6 +16,11 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);
 /// Whether the letters of `cursor` need copies. The first letter is the oldest, and has been read most often.
 pub(super) fn is_due(cursor: &Cursor<'_>) -> bool {
     cursor.peek().is_some_and(is_near_delivery_limit)
+}
+
+/// Whether the letters of `cursor` are safe even without copies, as far as their count shows.
+pub(super) fn is_optional(cursor: &Cursor<'_>) -> bool {
+    cursor.peek().is_some_and(has_outlived_delivery_limit)
 }
 
 /// Moves every letter of `cursor` to the end of its `queue`, in order. A letter is removed only after the broker has
@@ -53,7 +58,7 @@ pub(super) fn renew(
 pub(super) fn describe_failure(queue: &QueueName, fault: &Fault) -> String {
     format!(
         "the letters in the quorum queue `{queue}` have been read so often that the broker may soon discard them (after \
-         20 readings by default), and they cannot be replaced by fresh copies: {fault}; unless you have done so, give \
-         the queue a policy with {{\"delivery-limit\": -1}}"
+         20 readings by default), and they cannot be replaced by fresh copies: {fault}; if an application has declared \
+         the queue, give it a policy with {{\"delivery-limit\": -1}}"
     )
 }

@@ -203,9 +203,11 @@ impl<'a> Session<'a> {
             return Ok(first_turn);
         };
 
+        let is_optional = renewal::is_optional(&cursor);
         match renewal::renew(cursor, self.queue, &self.connector) {
             Ok(()) => {}
             Err(fault) if fault.kind == Kind::Interrupted => return Err(fault),
+            Err(_) if is_optional => {}
             Err(fault) => report.warn_always(&renewal::describe_failure(self.queue, &fault)),
         }
 

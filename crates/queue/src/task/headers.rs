@@ -112,13 +112,22 @@ pub fn uncounted(task: &Task, redelivered: bool) -> u64 {
     count(task, DELIVERY_COUNT).max(u64::from(redelivered && !is_counted))
 }
 
-/// Whether a quorum queue has counted so many deliveries of this message that a copy should replace it. Since RabbitMQ
-/// 4.0, such a queue discards a message after 20 by default.
-pub fn is_near_delivery_limit(properties: &Properties) -> bool {
-    const HALF_OF_DEFAULT_LIMIT: u64 = 10;
+/// The redeliveries after which a quorum queue discards a message by default, since RabbitMQ 4.0.
+const DEFAULT_DELIVERY_LIMIT: u64 = 20;
 
+/// Whether a quorum queue has counted so many deliveries of this message that a copy should replace it.
+pub fn is_near_delivery_limit(properties: &Properties) -> bool {
+    delivery_count(properties) >= DEFAULT_DELIVERY_LIMIT / 2
+}
+
+/// Whether this message has survived so many deliveries that its queue cannot have the default limit.
+pub fn has_outlived_delivery_limit(properties: &Properties) -> bool {
+    delivery_count(properties) > DEFAULT_DELIVERY_LIMIT
+}
+
+fn delivery_count(properties: &Properties) -> u64 {
     let count = properties.header(DELIVERY_COUNT);
-    count.and_then(|text| text.parse().ok()) >= Some(HALF_OF_DEFAULT_LIMIT)
+    count.and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
 /// The worker or host on which an attempt to run a task has failed.
