@@ -234,8 +234,12 @@ impl<P: Content> Core<P> {
             }
         }
 
+        // The refusal stands in for the replies that it implies, which saves those requests.
+        let work = &mut self.routes[WORK_ROUTE];
         if is_missing {
-            self.routes[WORK_ROUTE].replies = vec![Err(fault.clone())];
+            work.replies = vec![Err(fault.clone())];
+        } else if is_mismatch(fault, &work.queue) {
+            work.replies = vec![Ok(()), Err(fault.clone())];
         }
     }
 

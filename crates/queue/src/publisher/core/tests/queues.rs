@@ -79,9 +79,6 @@ fn adopts_the_existing_queue_type_without_duplicates() {
     let mut harness = Harness::new(sender());
     harness.publish(1, Destination::Work);
     let steps = harness.handle(Input::ChannelClosed(quorum_mismatch()));
-    assert_eq!(steps, [declared("q", DeclareKind::Passive)]);
-    harness.accepted("q");
-    let steps = harness.refused("q", quorum_mismatch());
     assert_eq!(steps, [declared("q", DeclareKind::Declare)]);
     assert_eq!(harness.accepted("q"), []);
     let steps = harness.advance();
@@ -99,9 +96,6 @@ fn conflicting_work_queue_refuses_messages() {
     let text = "PRECONDITION_FAILED - inequivalent arg 'durable' for queue 'q' in vhost '/': \
                 received 'true' but current is 'false'";
     let steps = harness.handle(Input::ChannelClosed(closed(406, text)));
-    assert_eq!(steps, [declared("q", DeclareKind::Passive)]);
-    harness.accepted("q");
-    let steps = harness.refused("q", closed(406, text));
     assert_eq!(steps, [Refused(1, Scope::Destination)]);
 }
 
