@@ -54,7 +54,9 @@ fn warnings_under_limit<const N: usize>(max_queues: u32, lines: [&str; N]) -> [b
         let (name, arguments) = line.split_once(' ').unwrap();
         let mut command = env::on(name, &url, "q");
         command.args(arguments.split(' '));
-        let ended = env::spawn(command).ended().expect(0);
+        let makes_dead_letter = line.ends_with("-- false");
+        let ended = env::spawn(command).ended();
+        let ended = ended.expect(i32::from(makes_dead_letter));
         ended.stderr.contains("may overlook")
     });
     broker.delete_vhost(&vhost);

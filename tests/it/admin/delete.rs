@@ -50,7 +50,7 @@ fn delete_leaves_nothing_on_the_broker() {
         &admin,
         "--exit-when-empty --rate 100/s --retries 1 --backoff 17ms -- false",
     )
-    .expect(0);
+    .expect(1);
     run(&admin, "pause").expect(0);
     let worker = super::start(&admin, "-- true");
     status_when(&admin, |status| status["workers"][0]["state"] == "paused");
@@ -175,7 +175,7 @@ fn delete_keeps_a_dead_letter_queue_that_another_queue_shares() {
     let fail = format!("--exit-when-empty --retries 0 --dead-letter-queue {dead} -- false");
     for queue in [&admin, &other] {
         send(queue, "a");
-        run(queue, &fail).expect(0);
+        run(queue, &fail).expect(1);
     }
     let preview = run(&admin, "dead drop").expect(1);
     preview.says("1 dead letter from work queues other than");

@@ -66,7 +66,7 @@ fn every_report_shows_the_error_instead_of_a_closing_remark() {
     let command = env::words(&["env", "LC_ALL=C", "sh", "-c", script, "sh", "{}"]);
     env::worker_with(env::shared(), &admin.queue, &options, &command)
         .ended()
-        .expect(0);
+        .expect(1);
     for report in ["dead", "status", "history list"] {
         let text = run(&admin, report).expect(0).stdout;
         for cause in ["Cannot stat", "not in gzip format", "no licence"] {

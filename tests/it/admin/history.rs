@@ -17,7 +17,7 @@ fn worker(admin: &Admin, options: &str) -> Running {
 
 fn work_off(admin: &Admin, options: &str) {
     let options = format!("--exit-when-empty --retries 1 --backoff 100ms {options}");
-    worker(admin, &options).ended().expect(0);
+    worker(admin, &options).ended().expect_by_dead_letters();
 }
 
 fn summary(admin: &Admin) -> Value {
@@ -314,7 +314,7 @@ fn a_long_body_matches_only_itself_and_a_progress_bar_is_no_error() {
     let command = env::sh(r"printf '\r%s%%' $(seq 99) >&2; printf '\rno quota\n' >&2; exit 1");
     env::worker_with(env::shared(), &admin.queue, &options, &command)
         .ended()
-        .expect(0);
+        .expect(1);
     for (end, count) in [(1, 1), (3, 0)] {
         assert_eq!(listed(&admin, &format!("--body {start}{end}")).len(), count);
     }

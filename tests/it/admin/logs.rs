@@ -12,7 +12,7 @@ fn work_off(admin: &Admin, options: &str) {
     let options: Vec<_> = options.split(' ').collect();
     env::worker_with(env::shared(), &admin.queue, &options, &env::sh(SCRIPT))
         .ended()
-        .expect(0);
+        .expect_by_dead_letters();
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn without_a_log_file_the_stored_end_of_stderr_is_printed() {
     let options = ["--history", "--exit-when-empty", "--retries", "0"];
     let script = env::sh(r"echo out; printf 'first\n\033[2Jlast\n' >&2; exit 3");
     let worker = env::worker_with(env::shared(), &admin.queue, &options, &script);
-    worker.ended().expect(0);
+    worker.ended().expect(1);
     let printed = run(&admin, "logs bad").expect(1).says("end of its stderr");
     assert_eq!(printed.stdout, "first\n\\x1b[2Jlast\n");
     let found = run(&admin, "logs bad --log-format json").expect(1);

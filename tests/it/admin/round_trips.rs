@@ -22,10 +22,10 @@ const LIMITS: [(&str, u32); 7] = [
 
 /// A queue whose job had a history and retries, and is finished.
 fn finished_job() -> Admin {
-    let admin = new_queue("trips");
+    let admin = Admin::new(env::shared(), "trips");
     send(&admin, "--history a");
     let line = "--history --exit-when-empty --backoff 100ms -- false";
-    run(&admin, line).expect(0);
+    run(&admin, line).expect(1);
     run(&admin, "dead drop --yes").expect(0);
     admin
 }

@@ -40,6 +40,7 @@ const QUORUM_ONLY: [(&str, bool); 5] = [
 const JOB: &str = "
 $ new_task --each good bad 2> sender.log && new_task --delay 50ms good
 $ worker --retries 1 --backoff 50ms --max-tasks 4 -- grep good 2> worker.log
+[exit 1]
 $ tail -1 worker.log
 stopped: 2 done…
 $ worker dead list --bodies
@@ -194,7 +195,9 @@ fn a_replay_pushes_no_task_out_of_the_queue() {
     replay(
         &mut shell,
         "
-$ new_task --each a b && worker --retries 0 --max-tasks 2 -- false && new_task c
+$ new_task --each a b && worker --retries 0 --max-tasks 2 -- false
+[exit 1]
+$ new_task c
 $ worker dead replay
 [exit 75]
 $ worker --max-tasks 2 -- cat && worker dead replay && worker --max-tasks 1 -- cat

@@ -79,7 +79,7 @@ fn recognizes_each_limit() {
 #[test]
 fn missing_vhost_is_not_a_limit_whatever_its_name() {
     let url = env::shared().url_with("guest:guest", "/rate-limiter");
-    spawn(env::on("worker", &url, "q"))
+    spawn(env::on("worker", &url, "task_queue"))
         .ended()
         .expect(77)
         .says("has no vhost `rate-limiter`");

@@ -76,11 +76,11 @@ fn dead_letters_survive_fifty_listings_when_quorum_is_the_default_type() {
     let url = quorum_vhost(broker, &vhost);
     new_task(&url, "q", &["sad"]).expect(0);
     let run = ["--retries", "0", "--exit-when-empty", "--", "false"];
-    worker(&url, "q", &run).ended().expect(0);
+    worker(&url, "q", &run).ended().expect(1);
     assert_eq!(type_of(broker, &vhost, "q.dead"), "quorum");
     // A classic queue gets a classic dead-letter queue even without `--queue-type` on the worker.
     new_task(&url, "c", &["--queue-type", "classic", "sad"]).expect(0);
-    worker(&url, "c", &run).ended().expect(0);
+    worker(&url, "c", &run).ended().expect(1);
     assert_eq!(type_of(broker, &vhost, "c.dead"), "classic");
     for round in 1..=50 {
         // A listed dead letter is briefly invisible until the broker has requeued it.
@@ -110,7 +110,9 @@ fn priorities_work_when_quorum_is_the_default_type() {
         )
         .expect(0);
     }
-    let ended = worker(&url, "q", &["--max-tasks", "2"]).ended().expect(0);
+    let ended = worker(&url, "q", &["--dot", "1s", "--max-tasks", "2"])
+        .ended()
+        .expect(0);
     assert_eq!(ended.bodies("done"), ["2", "1"]);
     broker.delete_vhost(&vhost);
 }
@@ -218,7 +220,7 @@ fn running_tasks_are_acknowledged_after_the_consumer_is_cancelled() {
 #[ignore = "slow"]
 fn only_the_first_use_of_a_delay_waits_for_its_queue() {
     let broker = env::shared();
-    let admin = Admin::with_queue(broker, "delay", Kind::Plain);
+    let admin = Admin::new(broker, "delay");
 
     // The first send waits for the new delay queue to reach the disk.
     let started = Instant::now();

@@ -7,10 +7,10 @@ fn lesson_8_a_broker_crash_loses_nothing() {
     let broker = Broker::private("", "");
     let queue = env::unique("death");
     let gate = Gate::new();
-    let mut worker = env::worker_with(&broker, &queue, &[], &gate.before("true"));
     for number in 1..=5 {
         env::new_task(&broker, &queue, &[&number.to_string()]).expect(0);
     }
+    let mut worker = env::worker_with(&broker, &queue, &[], &gate.before("true"));
     worker.event_of("received", "1");
     broker.script("kill");
     worker.event("disconnected");
@@ -178,7 +178,7 @@ fn commands_wait_for_a_temporarily_unavailable_queue() {
         env::spawn(command)
     };
     set_state("crashed");
-    start("worker", &["--retry-for", "100ms"])
+    start("worker", &["--dot", "1s", "--retry-for", "100ms"])
         .ended()
         .expect(69);
     let mut waiting = [
@@ -187,8 +187,11 @@ fn commands_wait_for_a_temporarily_unavailable_queue() {
         start("new_task", &["--results", &admin.queue, "x"]),
         start("worker", &["--status", "--retry-for", "5m"]),
         start("worker", &["--list-dead", "--retry-for", "5m"]),
-        start("worker", &["--max-tasks", "2"]),
-        start("worker", &["--max-tasks", "1", "--no-declare"]),
+        start("worker", &["--dot", "1s", "--max-tasks", "2"]),
+        start(
+            "worker",
+            &["--dot", "1s", "--max-tasks", "1", "--no-declare"],
+        ),
     ];
     for command in &mut waiting {
         command.message("temporarily unavailable");

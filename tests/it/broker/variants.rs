@@ -100,7 +100,7 @@ fn queues_are_created_after_the_replies_of_lavinmq() {
             &admin,
             "worker --exit-when-empty --retries 0 -- test {} = a",
         )
-        .expect(0);
+        .expect(1);
         let status = run(&url, &admin, "worker status").expect(0);
         let counts = "waiting 0, running 0, delayed 0, dead 1";
         assert!(status.stdout.contains(counts), "{status}");
@@ -147,7 +147,11 @@ fn a_name_that_rabbitmq_3_13_cannot_handle_causes_a_warning() {
     for (version, name, warnings) in [("3.13.", "é", 1), ("3.13.", "e", 0), ("4.0.", "é", 0)] {
         let admin = Admin::new(shared(), name);
         let url = with_version(version);
-        for line in ["new_task a", "worker --quiet --max-tasks 1 -- cat"] {
+        // With a type, the queue gets no argument that only the pretended version would accept.
+        for line in [
+            "new_task --queue-type classic a",
+            "worker --queue-type classic --quiet --max-tasks 1 -- cat",
+        ] {
             let ended = run(&url, &admin, line).expect(0);
             let count = ended.stderr.matches("is not ASCII").count();
             assert_eq!(count, warnings, "{ended}");

@@ -74,7 +74,7 @@ fn the_queues_own_delivery_limit_discards_nothing() {
         assert!(!ended.status.success(), "{ended}");
         admin.wait_for_ready(1);
     }
-    let last = env::worker(broker, &admin.queue, &words).ended().expect(0);
+    let last = env::worker(broker, &admin.queue, &words).ended().expect(1);
     let error = last.events("dead_lettered")[0]["error"].to_string();
     assert!(error.contains("was returned 2 times"), "{error}");
     assert_eq!(admin.ready_in(&format!("{}.dead", admin.queue)), 1);

@@ -54,7 +54,7 @@ fn bodies_headers_and_names_are_escaped() {
         worker.args(["--log-format", format]);
         worker.args(["-vv", "--max-tasks", "1", "--on-failure", "dead-letter"]);
         worker.args(["--", "sh", "-c", "printf '\\033[2J' >&2; exit 1"]);
-        let ended = spawn(worker).ended().expect(0);
+        let ended = spawn(worker).ended().expect(1);
         // A command's own output is passed through unchanged.
         let ours = ended.stderr.replacen("\x1b[2J", "", 1);
         assert!(!ours.contains('\x1b'), "{ended}");
@@ -93,8 +93,8 @@ fn the_error_text_of_a_persistent_command_is_escaped() {
     worker.args(["jq", "-c", "--unbuffered", "{id, error: .body}"]);
     let mut summary = env::on("worker", &broker.url, &admin.queue);
     summary.arg("dead");
-    for command in [worker, summary] {
-        let ended = spawn(command).ended().expect(0);
+    for (command, code) in [(worker, 1), (summary, 0)] {
+        let ended = spawn(command).ended().expect(code);
         assert_harmless(&ended);
         assert!(ended.stdout.contains("refused it"), "{ended}");
         assert!(!ended.stdout.contains("\n [x] Done"), "{ended}");

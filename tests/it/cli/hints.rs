@@ -119,7 +119,7 @@ fn a_command_that_ignores_its_task_gets_one_note() {
         (&["--retries", "0", "--", "false"], 0),
     ] {
         admin.publish(&["x", "y"]);
-        let ended = drain(&admin, command).expect(0);
+        let ended = drain(&admin, command).expect(i32::from(command.contains(&"false")));
         assert_eq!(ended.stderr.matches(note).count(), times, "{ended}");
     }
 }
@@ -135,8 +135,8 @@ fn a_worker_without_a_command_reports_that_it_simulates() {
     // A trailing `--` results from `-- $COMMAND` with an unset variable.
     drain(&admin, &["--dot", "1ms", "--"])
         .expect(2)
-        .says("leave out `--`");
-    let quiet = drain(&admin, &["--quiet"]).expect(0);
+        .says("in place of `--`");
+    let quiet = drain(&admin, &["--quiet", "--dot", "1ms"]).expect(0);
     assert_eq!(quiet.stderr, "");
 }
 

@@ -24,7 +24,7 @@ fn each_slot_has_a_row_and_ctrl_c_leaves_none() {
     // This task's bar stays in its first cell for twenty seconds.
     let second = "two ".to_owned() + &".".repeat(400);
     admin.publish(&[&long, &second, "three ..................."]);
-    let mut terminal = worker(&admin.queue, &["-j", "2", "-p", "3"], 80, 24);
+    let mut terminal = worker(&admin.queue, &["--dot=1s", "-j", "2", "-p", "3"], 80, 24);
     let screen = terminal.shows("running 2 · prefetched 1 · in queue 0");
     let rows: Vec<_> = screen.lines().collect();
     let at = rows
@@ -137,7 +137,7 @@ fn a_bulk_wait_shows_its_total_and_counts_outstanding_results_on_ctrl_c() {
     ];
     env::worker(env::shared(), &admin.queue, &some)
         .ended()
-        .expect(0);
+        .expect(1);
     let screen = terminal.shows("5 of 20 results, 1 failed");
     assert!(screen.contains(" 25 %, "), "{screen}");
     assert!(screen.contains(" left: "), "{screen}");
@@ -177,7 +177,7 @@ fn failures_are_highlighted_and_reported_once() {
         "false",
     ];
     let command = on(env::shared(), "worker", &admin.queue, &arguments);
-    let ended = env::spawn(command).ended().expect(0);
+    let ended = env::spawn(command).ended().expect(1);
     let red = "\x1b[1m\x1b[31m [!] Failed\x1b[0m (attempt 1: exit code 1; dead letter) x\n";
     assert!(ended.stdout.contains(red), "{ended}");
     assert!(!ended.stdout.contains("Dead letter"), "{ended}");
@@ -234,7 +234,7 @@ fn lists_of_failures_break_between_words() {
     let arguments = ["--exit-when-empty", "--history", "--retries", "0", "--"];
     let mut failing = on(env::shared(), "worker", &admin.queue, &arguments);
     failing.args(["sh", "-c", script]);
-    env::spawn(failing).ended().expect(0);
+    env::spawn(failing).ended().expect(1);
 
     for arguments in [
         &["dead", "list"][..],

@@ -2,7 +2,7 @@
 //! arguments, stdin and environment of commands.
 //!
 //! The transcripts were recorded with release f87a397, and hold for a530c8f; `jobs.txt` is from 885bc159 (0.7.0). Add to
-//! them, but never change a recorded line.
+//! them, but change a recorded line only for a breaking change that the changelog names.
 //! `SHELL_BIN_DIR=DIR cargo test --test it -- --include-ignored compatibility::` replays them with the binaries in DIR.
 
 /// Scripts that worked with release a530c8f, and need more than a transcript.

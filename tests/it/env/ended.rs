@@ -20,6 +20,13 @@ impl Ended {
         self
     }
 
+    /// Fails the test unless the exit code is 1 if the JSON events report a dead letter, and 0 otherwise.
+    #[track_caller]
+    pub fn expect_by_dead_letters(self) -> Self {
+        let has_dead_letter = !self.events("dead_lettered").is_empty();
+        self.expect(i32::from(has_dead_letter))
+    }
+
     /// Fails the test unless stderr contains `text`.
     #[track_caller]
     pub fn says(self, text: &str) -> Self {

@@ -22,7 +22,8 @@ fn another_machine_finds_a_job_only_by_its_queue() {
 
 /// Whether a task still runs under `--max-redeliveries 1`, after a worker that got this many `signals` has returned it.
 fn runs_after_a_stop(options: &[&str], signals: u8) -> bool {
-    let admin = Admin::new(env::shared(), "returned");
+    // A quorum queue of RabbitMQ 4.3 counts no task that a worker has returned.
+    let admin = Admin::with_queue(env::shared(), "returned", env::Kind::Plain);
     env::new_task(env::shared(), &admin.queue, &["task"]).expect(0);
     let options = [options, &["--", "sleep", "3600"]].concat();
     let mut first = env::worker(env::shared(), &admin.queue, &options);
@@ -38,7 +39,7 @@ fn runs_after_a_stop(options: &[&str], signals: u8) -> bool {
 
     let options = ["--max-redeliveries=1", "--exit-when-empty", "--", "true"];
     let second = env::worker(env::shared(), &admin.queue, &options).ended();
-    second.expect(0).bodies("done") == ["task"]
+    second.expect_by_dead_letters().bodies("done") == ["task"]
 }
 
 /// retries.md

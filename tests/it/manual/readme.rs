@@ -145,11 +145,17 @@ fn the_example_of_the_queue_shows_its_real_output() {
     let (start_broker, typed) = typed.split_first().unwrap();
     assert!(start_broker.contains("$(worker broker)"));
 
-    let mut shell = Shell::new();
-    let output = shell.run(&format!("({}) 2>&1", typed.join(" && ")));
+    // Only `task_queue` needs no command, so the test has a vhost to itself.
+    let (broker, vhost) = (env::shared(), env::unique("readme"));
+    broker.add_limited_vhost(&vhost, "guest", 100);
+    let url = broker.url_with("guest:guest", &format!("/{vhost}"));
 
-    let printed = output.stdout.replace(&shell.admin().queue, "task_queue");
-    assert_eq!(printed.lines().collect::<Vec<_>>(), shown);
+    let mut shell = Shell::new();
+    shell.run(&format!("export AMQP_URL={url} && unset TASK_QUEUE"));
+    let output = shell.run(&format!("({}) 2>&1", typed.join(" && ")));
+    broker.delete_vhost(&vhost);
+
+    assert_eq!(output.stdout.lines().collect::<Vec<_>>(), shown);
 }
 
 #[test]

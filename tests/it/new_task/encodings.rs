@@ -104,7 +104,7 @@ fn password_file_encodings_are_handled_or_diagnosed() {
     let queue = env::unique("password");
     let try_with = |password: &[u8]| {
         let file = Scratch::file("password", password);
-        env::new_task(broker, &queue, &["--password-file", file.as_str()])
+        env::new_task(broker, &queue, &["--password-file", file.as_str(), "x"])
     };
     try_with("\u{feff}guest\r\n".as_bytes()).expect(0);
     for (password, says) in [

@@ -106,7 +106,7 @@ fn the_last_result_of_a_replayed_dead_letter_counts() {
     let work = |script: &str| {
         let options = ["--on-failure", "dead-letter", "--exit-when-empty"];
         let worker = worker_with(broker, &admin.queue, &options, &env::sh(script));
-        worker.ended().expect(0);
+        worker.ended().expect_by_dead_letters();
     };
     for options in [&["r"][..], &["r", "-k"]] {
         send(broker, &admin.queue, "1\n2\n3\n", "r");

@@ -83,9 +83,9 @@ fn without_a_results_queue_a_broken_connection_reports_lost_results() {
     let broker = Broker::private("", "");
     let queue = env::unique("broken");
     let gate = Gate::new();
+    Admin::new(&broker, "x").declare_named(&queue);
     let mut worker = worker_with(&broker, &queue, &[], &gate.before("cat"));
     let file = Scratch::file("list", "1\n2\n3\n");
-    Admin::new(&broker, "x").declare_named(&queue);
     let waiting = ["-f", file.as_str(), "-k", "--no-declare"];
     let mut waiting = send_and_wait(&broker, &queue, &waiting);
     worker.event("received");

@@ -55,6 +55,11 @@ fn a_file_that_cannot_be_opened_is_reported_until_a_round_succeeds() {
 #[ignore = "needs strace"]
 fn a_sync_that_the_disk_has_failed_is_reported_although_later_rounds_succeed() {
     env::require_program("strace");
+    if std::env::var_os("BROKER_SERIES").is_some() {
+        let why = "strace cannot match the paths of a broker in a chroot";
+        return env::report_skipped(env::shared().version(), why);
+    }
+
     let ended = run(r"touch broken
         strace -f --seccomp-bpf -o trace -P $PWD/broken -e trace=fsync -e inject=fsync:error=EIO worker broker > url &
         until [ -s url ]; do sleep 0.05; done

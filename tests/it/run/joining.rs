@@ -77,7 +77,7 @@ fn joining_refuses_what_would_run_the_inputs_in_another_way() {
 fn a_worker_without_a_command_leaves_the_inputs_of_a_run() {
     let user = User::new();
     let (run, name) = busy_job(&user, "", "a b");
-    for options in ["", "--dot 0s -j 2", "--ack auto"] {
+    for options in ["--dot 1s", "--dot 0s -j 2", "--dot 1s --ack auto"] {
         user.worker(&format!("-q {name} --history {options}"))
             .expect(78)
             .says(&format!("  worker --job {name}\n"));

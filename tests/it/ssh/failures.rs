@@ -220,7 +220,10 @@ fn a_second_ctrl_c_stops_all_hosts() {
     launcher.signal(Signal::INT);
     launcher.message("stopping after");
     // A worker that has yet to handle the first signal would count both as one.
-    Admin::new(env::shared(), "counter").wait_for_consumers_of(&hosts.queue, 0);
+    env::wait_for("both workers to drain", || {
+        let status = env::spawn(hosts.command("status")).ended();
+        (status.stdout.matches("draining").count() == 2).then_some(())
+    });
     launcher.signal(Signal::INT);
     launcher.ended().expect(130).says("2 returned");
     assert_requeued(&hosts);

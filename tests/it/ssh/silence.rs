@@ -154,7 +154,7 @@ fn a_suspended_host_is_named_beside_failures_and_as_the_silent_consumer() {
     hosts.signal("b", "STOP", "sshd");
     hosts.write("work/go.a", "");
     launcher.message("b: its commands are suspended now");
-    let ended = launcher.ended_within(Duration::from_secs(120)).expect(0);
+    let ended = launcher.ended_within(Duration::from_secs(120)).expect(1);
     let ended = ended
         .says("b: its worker does not reply")
         .says("b: its suspended commands keep their locks until")

@@ -59,5 +59,5 @@ fn a_worker_that_never_succeeded_makes_the_last_attempt_when_its_peer_has_left()
 
     gate.open();
     healthy.ended().expect(0);
-    assert_eq!(failing.ended().expect(0).bodies("dead_lettered"), ["bad"]);
+    assert_eq!(failing.ended().expect(1).bodies("dead_lettered"), ["bad"]);
 }

@@ -122,7 +122,7 @@ fn the_worker_resumes_when_the_load_drops() {
     let broker = env::shared();
     let admin = Admin::new(broker, "calm");
     let load = env::Scratch::file("load", "9.00 0.00 0.00 1/1 1\n");
-    let options = ["--max-load", "1", "--max-tasks", "1"];
+    let options = ["--dot=1s", "--max-load", "1", "--max-tasks", "1"];
     let Some(mut worker) = worker_seeing(&load, "/proc/loadavg", &admin, &options) else {
         return;
     };

@@ -121,7 +121,7 @@ fn a_lone_worker_does_not_back_off_and_hints_once() {
     let options = ["--retries", "0", "--exit-when-empty"];
     let worker = worker_with(broker, &admin.queue, &options, &sh("exit 1"))
         .ended()
-        .expect(0);
+        .expect(1);
     assert_eq!(worker.events("failed").len(), TASKS);
     assert!(worker.events("circuit_opened").is_empty());
     assert_eq!(

@@ -11,7 +11,7 @@ fn ask(options: &str, script: &str) -> Answer {
     let request = admin.ask("question");
     let options: Vec<&str> = options.split(' ').chain(["--exit-when-empty"]).collect();
     let worker = env::worker_with(broker, &admin.queue, &options, &env::sh(script));
-    worker.ended().expect(0);
+    worker.ended().expect_by_dead_letters();
     request.answer()
 }
 
@@ -113,7 +113,7 @@ fn a_task_cannot_make_the_worker_publish_to_arbitrary_queues() {
     admin.publish_with("y", AmqpProperties::default().with_headers(headers));
     let options = ["--retries", "1", "--backoff", "10ms", "--exit-when-empty"];
     let words = [&options[..], &["--", "false"]].concat();
-    let failed = env::worker(broker, &admin.queue, &words).ended().expect(0);
+    let failed = env::worker(broker, &admin.queue, &words).ended().expect(1);
     assert_eq!(failed.events("dead_lettered").len(), 2);
     // The only message is the CC copy of the client's own publish.
     assert_eq!(victim.ready(), 1);

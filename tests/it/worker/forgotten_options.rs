@@ -70,7 +70,7 @@ fn braces_that_are_meant_do_not_stop_the_worker() {
         (&["--", "sh", "-c", "false && jq {name}"], 0),
     ] {
         let admin = queue_with(&ROWS);
-        let ended = drain(&admin, arguments).expect(0);
+        let ended = drain(&admin, arguments).expect_by_dead_letters();
         assert_eq!(ended.events("done").len(), done, "{ended}");
         admin.delete_queue(&format!("{}.dead", admin.queue));
     }
@@ -117,5 +117,7 @@ fn dashes_without_a_command_are_refused() {
     let ended = drain(&admin, &["--quiet", "--"]).expect(2);
     ended.says("no COMMAND follows `--`");
     assert_eq!(admin.ready(), 1);
-    assert_eq!(drain(&admin, &["--quiet"]).expect(0).stderr, "");
+
+    let corrected = drain(&admin, &["--quiet", "--dot", "1s"]);
+    assert_eq!(corrected.expect(0).stderr, "");
 }

@@ -194,7 +194,7 @@ fn timeouts_cancellations_and_stopping_do_not_wait_for_a_hanging_disk() {
     // On a busy machine the timeout may precede the first output, and then no write hangs.
     let ended = env::with_set_up("a write before the timeout", || {
         admin.publish(&["a"]);
-        let ended = disk.worker(&admin, options, script).ended().expect(0);
+        let ended = disk.worker(&admin, options, script).ended().expect(1);
         disk.0.path().join("begun").exists().then_some(ended)
     });
     let failed = ended.says("does not respond").events("failed").remove(0);

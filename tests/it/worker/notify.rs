@@ -102,7 +102,7 @@ fn an_unreachable_manager_causes_one_warning() {
     let broker = env::shared();
     for socket in ["/nowhere/notify", "not-a-socket"] {
         let admin = Admin::new(broker, "nobody");
-        let mut worker: Running = spawn(worker(&broker.url, &admin.queue, socket, &[]));
+        let mut worker: Running = spawn(worker(&broker.url, &admin.queue, socket, &["--dot=1s"]));
         worker.event("waiting");
         new_task(broker, &admin.queue, &["x"]).expect(0);
         worker.event("done");

@@ -41,7 +41,7 @@ fn a_worker_with_a_broken_stdout_stops_and_requeues_its_tasks() {
     };
     std::thread::scope(|scope| {
         for options in [
-            "",
+            "--dot 1s",
             "-- true",
             "-- echo",
             "-p 100 -- true",

@@ -127,8 +127,8 @@ fn a_task_that_waits_for_its_turn_beside_a_long_one_is_not_requeued() {
     let admin = Admin::new(env::shared(), "rate-long");
     let gate = env::Gate::new();
     let options = ["--rate", "1/2s", "-j", "2"];
-    let workers = [(); 2].map(|()| worker(&admin, &options, &gate.before("true")));
     admin.declare();
+    let workers = [(); 2].map(|()| worker(&admin, &options, &gate.before("true")));
     admin.wait_for_consumers(2);
     admin.publish(&["a", "b", "c"]);
     wait_for_status(&admin, "running 3", true);

@@ -39,7 +39,7 @@ fn headers_that_nearly_fill_a_frame_block_nothing() {
     env::new_task(broker, &admin.queue, &["sound"]).expect(0);
     let options = ["--backoff", "100ms", "--retries", "1", "--exit-when-empty"];
     let words = [&options[..], &["--", "false"]].concat();
-    let ended = env::worker(broker, &admin.queue, &words).ended().expect(0);
+    let ended = env::worker(broker, &admin.queue, &words).ended().expect(1);
     for letter in ended.events("dead_lettered") {
         assert_eq!(letter["attempt"], 2, "{letter}");
     }

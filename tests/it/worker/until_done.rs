@@ -87,7 +87,7 @@ fn with_fail_the_dead_letters_of_any_worker_give_1() {
     admin.publish(&["x"]);
     start(&admin, &["--retries", "0"], &env::sh("false"))
         .ended()
-        .expect(0);
+        .expect(1);
     let failing = start(&admin, &["--fail"], &env::sh("true")).ended();
     failing.expect(1).says("with 1 dead letter");
     run(&admin, &["dead", "replay"]).expect(0);
@@ -146,7 +146,7 @@ fn options_under_which_the_end_cannot_be_seen_are_refused() {
 fn a_mistyped_queue_is_not_a_finished_job() {
     let missing = Admin::new(env::shared(), "until-done");
     for _ in 0..2 {
-        run(&missing, &["--until-done"])
+        run(&missing, &["--until-done", "--", "true"])
             .expect(73)
             .says("there is no queue");
     }

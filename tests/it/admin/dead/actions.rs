@@ -17,7 +17,7 @@ fn with_dead_letters(what: &str, tasks: &[(&str, &str)]) -> Admin {
         env::new_task(env::shared(), &admin.queue, &["--id", id, body]).expect(0);
     }
     let failing = ["--exit-when-empty", "--retries", "0", "--", "false"];
-    worker(&admin, &failing).expect(0);
+    worker(&admin, &failing).expect(1);
     admin
 }
 
@@ -72,7 +72,7 @@ fn tasks_that_differ_only_in_a_header_are_all_replayed() {
         &admin,
         &["--exit-when-empty", "--retries", "0", "--", "false"],
     )
-    .expect(0);
+    .expect(1);
     worker(&admin, &["dead", "replay"]).expect(0);
     let print = [
         "--exit-when-empty",

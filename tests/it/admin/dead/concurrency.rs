@@ -16,7 +16,7 @@ fn dead_queue(admin: &Admin) -> String {
 }
 
 fn fail_all(admin: &Admin) {
-    run(admin, &format!("{FAIL} --exit-when-empty -- false")).expect(0);
+    run(admin, &format!("{FAIL} --exit-when-empty -- false")).expect(1);
 }
 
 fn with_letters(queue_type: &str) -> Admin {

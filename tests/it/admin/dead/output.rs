@@ -11,7 +11,7 @@ fn fail_all(admin: &Admin, script: &str) {
     let command = env::words(&["sh", "-c", &format!("{script}; exit 1"), "sh", "{}"]);
     env::worker_with(env::shared(), &admin.queue, &options, &command)
         .ended()
-        .expect(0);
+        .expect(1);
 }
 
 #[test]

@@ -23,7 +23,7 @@ fn causes_that_differ_only_by_the_task_are_one() {
     ];
     env::worker(env::shared(), &admin.queue, &options)
         .ended()
-        .expect(0);
+        .expect(1);
     let summary = run(&admin, "dead").expect(0).says("5 dead letters");
     let lines: Vec<&str> = summary.stdout.lines().collect();
     assert_eq!(lines.len(), 6, "{summary}");

@@ -49,7 +49,7 @@ fn expect_cancellation_and_dead_letter(limits: &str) {
     tenant.limit_user(limits);
     let ended = job
         .run(&["--exit-when-empty", "--retries", "0", "--", "false"])
-        .expect(0);
+        .expect(1);
     assert!(
         !ended.bodies("received").contains(&"unwanted".to_owned()),
         "{ended}"

@@ -25,7 +25,7 @@ fn running_tasks_finish_and_no_other_starts_until_the_resume() {
     worker.event_of("done", "running");
     job.send(&["later"]);
     job.expect_paused(&["--", "true"]);
-    job.expect_paused(&[]);
+    job.expect_paused(&["--dot=1s"]);
     admin.wait_for_ready(2);
     env::wait_for("--status to count the paused worker", || {
         (job.run(&["--status"]).events("status")[0]["paused"] == 1).then_some(())
@@ -46,7 +46,7 @@ fn a_worker_that_starts_during_a_pause_takes_nothing() {
     job.send(&["--each", "1", "2", "3"]);
     job.run(&["pause"]).expect(0);
     for ack in ["after", "auto", "never"] {
-        for command in [&["--", "true"][..], &[]] {
+        for command in [&["--", "true"][..], &["--dot=1s"]] {
             let mut worker = job.consumer(&[&["--ack", ack], command].concat());
             worker.event("paused");
             assert_eq!(admin.ready(), 3, "--ack {ack} {command:?}");
@@ -125,7 +125,7 @@ fn exit_when_empty_leaves_a_paused_queue_only_if_it_is_empty() {
 #[test]
 fn consumers_that_ignore_the_pause_cause_a_warning() {
     let (job, _admin) = Job::new(env::shared());
-    let mut ignoring = job.consumer(&["--no-declare"]);
+    let mut ignoring = job.consumer(&["--dot=1s", "--no-declare"]);
     job.run(&["pause"])
         .expect(0)
         .says("1 consumer did not confirm the pause");
@@ -157,7 +157,7 @@ fn a_worker_with_a_command_says_when_it_has_created_its_queue() {
     admin.delete();
     assert!(stderr(&with_command).contains("created queue"));
     admin.delete();
-    assert!(!stderr(&["--exit-when-empty"]).contains("created queue"));
+    assert!(!stderr(&["--exit-when-empty", "--dot", "1s"]).contains("created queue"));
 }
 
 #[test]

@@ -33,12 +33,12 @@ fn slots_are_added_and_neither_shrinking_nor_stopping_kills_a_task() {
 #[ignore = "slow"]
 fn only_the_selected_worker_stops_and_a_frozen_one_is_reported() {
     let (job, _admin) = Job::new(env::shared());
-    let mut selected = job.start(&[]);
+    let mut selected = job.start(&["--dot=1s"]);
     let name = selected.event("waiting")["worker"]
         .as_str()
         .unwrap()
         .to_owned();
-    let mut other = job.consumer(&[]);
+    let mut other = job.consumer(&["--dot=1s"]);
     job.await_workers(2);
     job.run(&["stop", "--worker", "elsewhere"])
         .expect(1)
@@ -80,9 +80,9 @@ fn workers_that_exit_while_others_join_lose_no_connection() {
 #[ignore = "slow"]
 fn workers_that_obey_do_not_hide_a_consumer_that_does_not() {
     let (job, admin) = Job::new(env::shared());
-    let _obedient = job.consumer(&[]);
+    let _obedient = job.consumer(&["--dot=1s"]);
     job.await_workers(1);
-    let _unreachable = job.consumer(&["--no-declare"]);
+    let _unreachable = job.consumer(&["--dot=1s", "--no-declare"]);
     job.run(&["pause"])
         .expect(0)
         .says("1 consumer did not confirm the pause");
@@ -103,13 +103,13 @@ fn a_late_reply_does_not_hide_a_consumer_that_does_not_obey() {
         url: proxy.url.clone(),
         queue: job.queue.clone(),
     };
-    let _obedient = distant.consumer(&[]);
+    let _obedient = distant.consumer(&["--dot=1s"]);
     // A request would leave the worker a connection for its next reply, which would then be quick.
     let roster = format!("{}.control.workers", job.queue);
     env::wait_for("the worker to join the roster", || {
         (env::shared().queue_info(&roster, "consumers") == "1").then_some(())
     });
-    let _unreachable = job.consumer(&["--no-declare"]);
+    let _unreachable = job.consumer(&["--dot=1s", "--no-declare"]);
     job.run(&["pause"])
         .expect(0)
         .says("did not confirm the pause");
@@ -118,10 +118,10 @@ fn a_late_reply_does_not_hide_a_consumer_that_does_not_obey() {
 #[test]
 fn stopping_a_host_fails_if_one_of_its_workers_is_frozen() {
     let (job, _admin) = Job::new(env::shared());
-    let mut frozen = job.start(&[]);
+    let mut frozen = job.start(&["--dot=1s"]);
     let waiting = frozen.event("waiting");
     let (host, _) = waiting["worker"].as_str().unwrap().split_once(':').unwrap();
-    let _healthy = job.consumer(&[]);
+    let _healthy = job.consumer(&["--dot=1s"]);
     job.await_workers(2);
     frozen.signal(Signal::STOP);
     job.run(&["stop", "--worker", host])

@@ -91,7 +91,9 @@ fn a_dead_letter_waits_for_the_owner_of_its_queue() {
 $ app queue $Q-failed $TYPE x-message-ttl=3600000 && new_task a
 $ worker --retries 0 --max-tasks 2 --dead-letter-queue $Q-failed -- false &> log & await 'dead letter' log
 $ app holds $Q-failed 1 && app delete $Q-failed && new_task b && await 'waiting for its owner' log
-$ app queue $Q-failed $TYPE x-message-ttl=7200000 && wait $! && app holds $Q-failed 1 && app delete $Q-failed
+$ app queue $Q-failed $TYPE x-message-ttl=7200000 && wait $!
+[exit 1]
+$ app holds $Q-failed 1 && app delete $Q-failed
 ");
 }
 
@@ -101,11 +103,13 @@ fn a_restart_ends_the_wait_for_the_owner_as_the_worker_says() {
     replay_for_both_types("
 $ app queue $Q $TYPE x-max-length=9; worker -- true &> log & await Waiting log
 $ app delete $Q && await 'declare the queue, or restart the worker' log && kill $! && wait $!
-$ worker --exit-when-empty -- true && app queue $Q
+$ worker --exit-when-empty -- true && app holds $Q 0
 ## The same holds for a dead-letter queue.
 $ app queue $Q-failed $TYPE x-max-length=9 && new_task a && failing=\"--retries 0 --dead-letter-queue $Q-failed -- false\"
 $ worker $failing &> log2 & app holds $Q-failed 1
 $ app delete $Q-failed && new_task b && await 'declare the queue, or restart the worker' log2 && kill -9 $!; wait
-$ worker --max-tasks 1 $failing && app holds $Q-failed 1 && app delete $Q-failed
+$ worker --max-tasks 1 $failing
+[exit 1]
+$ app holds $Q-failed 1 && app delete $Q-failed
 ");
 }

@@ -62,6 +62,7 @@ keyed:task_queue-all:a $b
 empty:task_queue-all:
 plain:none:none
 $ send && worker --json-lines --retries 0 --exit-when-empty -- sed -u -e 'w requests' -e 's/"body"/"error"/'
+[exit 1]
 $ cat requests
 …"body":"keyed","attempt":1,"headers":{},"exchange":"task_queue-all","routing_key":"a $b"}
 …"body":"plain","attempt":1,"headers":{}}
@@ -89,7 +90,7 @@ plain::
 #[ignore = "needs pika"]
 fn letters_move_to_another_queue_only_on_purpose() {
     replay(&mut shell(), "
-$ fail() { new_task -q $Q-b --id $1 $1 && worker -q $Q-b --retries 0 --max-tasks 1 $2 -- false; }
+$ fail() { new_task -q $Q-b --id $1 $1 && worker -q $Q-b --retries 0 --max-tasks 1 $2 -- false; [ $? = 1 ]; }
 $ fail own && worker dead replay --dead-letter-queue $Q-b.dead && app holds $Q 1
 $ fail shared --dead-letter-queue=$Q.dead && worker dead replay --quiet --exit-code 1 2>&1 && app holds $Q 1
 …: worker -q task_queue-b dead replay --exit-code 1 --dead-letter-queue task_queue.dead
@@ -103,7 +104,10 @@ $ worker dead replay --id shared && app holds $Q 3 && worker delete --yes -q $Q-
 fn an_auxiliary_queue_is_not_another_work_queue() {
     replay(&mut shell(), "
 $ new_task -q $Q-b --delay 50ms a && app holds $Q-b 1 && worker dead replay --dead-letter-queue $Q-b && app holds $Q 1
-$ worker --retries 0 --max-tasks 1 -- false && worker -q $Q.dead --dead-letter-queue $Q-b --retries 0 --max-tasks 1 -- false
+$ worker --retries 0 --max-tasks 1 -- false
+[exit 1]
+$ worker -q $Q.dead --dead-letter-queue $Q-b --retries 0 --max-tasks 1 -- false
+[exit 1]
 $ worker dead replay --dead-letter-queue $Q-b && app holds $Q 1 && worker delete --yes -q $Q-b
 ");
 }
@@ -112,7 +116,7 @@ $ worker dead replay --dead-letter-queue $Q-b && app holds $Q 1 && worker delete
 #[ignore = "needs pika"]
 fn an_id_that_several_queues_share_selects_the_own_letter() {
     replay(&mut shell(), "
-$ fail() { new_task -q $1 --id $2 $2 && worker -q $1 --dead-letter-queue $Q-failed --retries 0 --max-tasks 1 -- false; }
+$ fail() { new_task -q $1 --id $2 $2 && worker -q $1 --dead-letter-queue $Q-failed --retries 0 --max-tasks 1 -- false; [ $? = 1 ]; }
 $ fail $Q-b shared && fail $Q-b moved && fail $Q shared && fail $Q-c shared && fail $Q-b other
 $ worker dead replay --dead-letter-queue $Q-failed --id shared --id moved 2> said
  [x] Replayed shared

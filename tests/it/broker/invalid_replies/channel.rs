@@ -218,7 +218,7 @@ fn worker_survives_deeply_nested_headers() {
     let options = ["--retries", "1", "--backoff", "30ms", "--max-tasks", "2"];
     let ended = env::worker_with(broker, &admin.queue, &options, &words)
         .ended()
-        .expect(0);
+        .expect(1);
     assert_eq!(ended.events("dead_lettered").len(), 1, "{ended}");
     assert_eq!(ended.stderr.matches("kept").count(), 2, "{ended}");
     for action in ["--list-dead", "--replay-dead"] {

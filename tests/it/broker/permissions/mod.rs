@@ -115,7 +115,10 @@ impl<'a> Users<'a> {
                 .says("refused access")
                 .says("set_permissions");
         }
-        self.run(permissions, queue, words).expect(0)
+
+        let makes_dead_letter = words.ends_with(&["--", "false"]);
+        self.run(permissions, queue, words)
+            .expect(i32::from(makes_dead_letter))
     }
 }
 

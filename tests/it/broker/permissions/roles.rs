@@ -110,7 +110,7 @@ fn a_job_with_every_feature_meets_no_refusal() {
     operator.succeeds("worker concurrency 2");
     operator.succeeds("worker resume");
     waiting.ended().expect(0);
-    running.ended().expect(0).says("3 done");
+    running.ended().expect(1).says("3 done");
     worker.expect_no_refusal();
     sender.succeeds("new_task --collect r");
 
@@ -138,7 +138,8 @@ fn senders_and_workers_cannot_do_what_the_page_denies_them() {
     let [sender, worker, operator] =
         ["sender", "worker", "operator"].map(|role| Role::new(role, &admin));
     operator.succeeds("new_task --results r a");
-    operator.succeeds("worker --exit-when-empty --retries 0 -- false");
+    let failing = operator.start("worker --exit-when-empty --retries 0 -- false");
+    failing.ended().expect(1).says("1 dead-lettered");
     for line in ["worker dead list", "worker pause"] {
         sender.start(line).ended().expect(77);
         worker.start(line).ended().expect(77);

@@ -14,7 +14,7 @@ fn working() {
     let works = Permissions::of("worker --no-declare", queue);
     let inspects = Permissions::of("worker --status", queue);
     let users = Users::new(broker, &[declares.clone(), works.clone(), inspects.clone()]);
-    let one = ["worker", "--max-tasks", "1"];
+    let one = ["worker", "--dot", "1s", "--max-tasks", "1"];
     users.expect_minimal(&declares, queue, &one);
     users.expect_minimal(&works, queue, &[&one[..], &["--no-declare"]].concat());
     assert_eq!(admin.ready(), 0);
@@ -168,7 +168,7 @@ fn a_changed_password_is_read_again() {
     std::fs::write(&file, "old").unwrap();
     let mut worker = env::command("worker");
     worker.args(["-u", &broker.url_with(&user, ""), "-q", &user]);
-    worker.arg("--password-file").arg(&file);
+    worker.args(["--dot", "1s", "--password-file"]).arg(&file);
     let mut worker = env::spawn(worker);
     worker.line();
     broker.ctl(&["change_password", &user, "new"]);

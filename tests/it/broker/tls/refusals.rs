@@ -143,7 +143,7 @@ fn log_in_by_certificate() {
     let mut worker = command("worker");
     worker
         .args(common)
-        .args(["--cert", &both, "--max-tasks", "1"]);
+        .args(["--cert", &both, "--dot", "1s", "--max-tasks", "1"]);
     spawn(worker).ended().expect(0);
     attempt(&["--cert", &nobody, "--key", &key])
         .expect(77)

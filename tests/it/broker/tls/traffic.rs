@@ -32,7 +32,9 @@ fn works_with_each_tls_version_and_host_form() {
     for url in &urls {
         let broker = ["-u", url, "--cacert", &ca, "-q", &queue];
         let mut worker = command("worker");
-        worker.args(broker).args(["--max-tasks", "1"]);
+        worker
+            .args(broker)
+            .args(["--dot", "1s", "--max-tasks", "1"]);
         let ended = spawn(worker).ended().expect(0);
         assert!(ended.stdout.contains(url.as_str()), "{ended}");
     }
@@ -129,7 +131,7 @@ fn worker_reloads_certificates_on_reconnect() {
     let queue = env::unique("renewed");
     let start = || {
         let mut worker = env::on("worker", &url, &queue);
-        worker.args(["--log-format", "json"]);
+        worker.args(["--dot", "1s", "--log-format", "json"]);
         worker.args(["--cacert", &ca, "--cert", &own, "--retry-for", "3s"]);
         let mut worker = spawn(worker);
         worker.event("waiting");

@@ -45,18 +45,11 @@ fn lesson_6_ack_never_accumulates_tasks_and_all_are_redelivered() {
     let mut worker = env::worker(broker, &admin.queue, &["--ack", "never"]);
     worker.message("all are requeued");
     worker.event_of("done", "3");
-    let listed = broker.ctl(&[
-        "-q",
-        "list_queues",
-        "name",
-        "messages_ready",
-        "messages_unacknowledged",
-    ]);
-    let row = listed
-        .lines()
-        .find(|line| line.split_whitespace().next() == Some(&admin.queue))
-        .unwrap();
-    assert_eq!(row.split_whitespace().collect::<Vec<_>>()[1..], ["0", "3"]);
+    // The counts of a quorum queue are up to five seconds old.
+    env::wait_for("three unacknowledged tasks", || {
+        (broker.queue_info(&admin.queue, "messages_unacknowledged") == "3").then_some(())
+    });
+    assert_eq!(admin.ready(), 0);
     worker.stopped().expect(0);
     admin.wait_for_ready(3);
     let again = env::worker(broker, &admin.queue, &["--exit-when-empty"])

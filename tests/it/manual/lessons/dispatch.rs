@@ -30,7 +30,7 @@ fn output_matches_the_tutorial() {
     let admin = Admin::new(broker, "lines");
     let sent = env::new_task(broker, &admin.queue, &["First", "task."]).expect(0);
     assert_eq!(sent.stdout, " [x] Sent First task.\n");
-    let sent = env::new_task(broker, &admin.queue, &[]).expect(0);
+    let sent = env::new_task(broker, &admin.queue, &["Hello World!"]).expect(0);
     assert_eq!(sent.stdout, " [x] Sent Hello World!\n");
     let run = |arguments: &[&str]| {
         let mut command = env::on("worker", &broker.url, &admin.queue);

@@ -56,7 +56,7 @@ fn refuse_both(admin: &Admin, options: &[&str], why: &str) {
     let sent = sent.says(why).says("406 PRECONDITION_FAILED");
     assert_eq!(sent.stdout, "");
     let mut command = env::on("worker", &broker.url, &admin.queue);
-    command.args(options);
+    command.args(["--dot", "1s"]).args(options);
     env::spawn(command).ended().expect(73).says(why);
     assert_eq!(admin.ready(), 0);
 }

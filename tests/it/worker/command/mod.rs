@@ -193,7 +193,7 @@ fn a_body_that_cannot_be_an_argument_is_a_dead_letter_with_that_reason() {
             &["--body-file", path.to_str().unwrap()],
         );
         sent.expect(0);
-        let ended = run(&admin, &["--log-format", "json"], &["echo", "{}"]).expect(0);
+        let ended = run(&admin, &["--log-format", "json"], &["echo", "{}"]).expect(1);
         let dead = &ended.events("dead_lettered")[0];
         assert!(dead["error"].as_str().unwrap().contains(reason), "{dead}");
         assert!(ended.events("retried").is_empty());

@@ -20,7 +20,7 @@ fn fields_fill_arguments_and_a_missing_one_makes_a_dead_letter() {
     ];
     let admin = with_tasks("fields", &bodies);
     let words = ["printf", "[%s]", "{file}", "{width}", "{file/.}.png"];
-    let ended = run(&admin, &["--quiet", "--fields"], &words).expect(0);
+    let ended = run(&admin, &["--quiet", "--fields"], &words).expect(1);
     assert_eq!(ended.stdout.trim_end(), "[in/a b.jpg][1.50][a b.png]");
     let dead = admin.dead_letters(&format!("{}.dead", admin.queue));
     let reason = "the task has no field `width`; fields present: file, height";

@@ -21,8 +21,8 @@ fn a_task_that_kills_its_worker_becomes_a_dead_letter() {
             let options = ["-j", slots, "--max-redeliveries", "3", "--exit-when-empty"];
             let words = [&options[..], &["--", "sh", "-c", script]].concat();
             let ended = env::worker(broker, &admin.queue, &words).ended();
-            if ended.status.success() {
-                break ended;
+            if ended.status.code().is_some() {
+                break ended.expect(1);
             }
             deaths += 1;
             assert!(deaths <= 3, "it circles\n{ended}");
@@ -55,7 +55,7 @@ fn a_single_return_is_singular_in_the_reason() {
     env::worker(broker, &admin.queue, &words).ended();
     admin.wait_for_ready(1);
 
-    let last = env::worker(broker, &admin.queue, &words).ended().expect(0);
+    let last = env::worker(broker, &admin.queue, &words).ended().expect(1);
     let error = last.events("dead_lettered")[0]["error"].to_string();
     assert!(error.contains("was returned 1 time:"), "{error}");
 }

@@ -33,7 +33,7 @@ fn a_task_that_names_a_nonexistent_program_fails() {
             env::new_task(broker, &admin.queue, &[task]).expect(0);
         }
         let words = ["sh", "-c", "eval \"$1\"", "sh", "{}"];
-        let ended = run(broker, &admin.queue, &["--retries", "0"], &words).expect(0);
+        let ended = run(broker, &admin.queue, &["--retries", "0"], &words).expect(1);
         let failed = tasks.iter().filter(|task| **task != "true").count();
         assert_eq!(ended.events("dead_lettered").len(), failed, "{ended}");
     }

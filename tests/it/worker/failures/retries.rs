@@ -14,7 +14,7 @@ fn a_task_is_retried_and_then_dead_lettered_with_failure_details() {
     let task = ["-H", "colour=red", "--id", "j1", "x"];
     env::new_task(broker, &admin.queue, &task).expect(0);
     let script = ["sh", "-c", "echo \"attempt $TASK_ATTEMPT\" >&2; exit 3"];
-    let ended = run(broker, &admin.queue, &QUICK, &script).expect(0);
+    let ended = run(broker, &admin.queue, &QUICK, &script).expect(1);
     let field_values = |event: &str, field: &str| -> Vec<Value> {
         let events = ended.events(event).into_iter();
         events.map(|event| event[field].clone()).collect()
@@ -63,7 +63,7 @@ fn an_ok_exit_code_counts_as_zero() {
     admin.publish(&["0", "1", "2", "3"]);
     let options = ["--ok-exit", "1,3", "--fatal-exit", "2,3"];
     let script = ["sh", "-c", "exit $1", "sh", "{}"];
-    let ended = run(broker, &admin.queue, &options, &script).expect(0);
+    let ended = run(broker, &admin.queue, &options, &script).expect(1);
     assert_eq!(ended.bodies("done"), ["0", "1", "3"], "{ended}");
     assert_eq!(ended.bodies("failed"), ["2"], "{ended}");
 }
@@ -80,7 +80,7 @@ fn an_ok_exit_code_after_a_timeout_is_a_failure() {
     // On a busy machine the timeout may precede the trap. The shell then dies of the signal, and has no exit code.
     let ended = env::with_set_up("a trap before the timeout", || {
         admin.publish(&["late"]);
-        let ended = run(broker, &admin.queue, &options, &words).expect(0);
+        let ended = run(broker, &admin.queue, &options, &words).expect(1);
         (!trapped.read().is_empty()).then_some(ended)
     });
 
@@ -113,8 +113,11 @@ fn failure_policies_determine_the_event_and_exit_code() {
         let ended = run(broker, &admin.queue, &options, &["sh", "-c", &script]);
         let has_failed = exit_code != 0;
         let ended = ended.expect(i32::from(has_failed));
-        let is_reported = ended.stderr.contains("some tasks failed permanently");
-        assert_eq!(is_reported, has_failed, "{ended}");
+        let cause = match dead {
+            0 => "some tasks failed permanently",
+            _ => "is empty, with 1 dead letter",
+        };
+        assert_eq!(ended.stderr.contains(cause), has_failed, "{ended}");
         assert_eq!(ended.events(event).len(), 1, "{ended}");
         let letters = admin.ready_in(&format!("{}.dead", admin.queue));
         assert_eq!(letters, dead, "{ended}");
@@ -144,7 +147,7 @@ fn the_dead_letter_queue_is_configurable() {
     let elsewhere = Admin::new(broker, "morgue");
     env::new_task(broker, &admin.queue, &["x"]).expect(0);
     let options = ["--retries", "0", "--dead-letter-queue", &elsewhere.queue];
-    run(broker, &admin.queue, &options, &["false"]).expect(0);
+    run(broker, &admin.queue, &options, &["false"]).expect(1);
     assert_eq!(elsewhere.ready(), 1);
     let mut back = env::on("worker", &broker.url, &admin.queue);
     back.args(["--dead-letter-queue", &admin.queue, "--", "false"]);
@@ -161,7 +164,7 @@ fn long_queue_names_work_despite_truncated_broker_errors() {
     env::new_task(broker, &admin.queue, &["x"]).expect(0);
     env::new_task(broker, &admin.queue, &["--delay", "100ms", "x"]).expect(0);
     admin.wait_for_ready(2);
-    let ended = run(broker, &admin.queue, &QUICK, &["false"]).expect(0);
+    let ended = run(broker, &admin.queue, &QUICK, &["false"]).expect(1);
     assert_eq!(ended.events("retried").len(), 4, "{ended}");
     assert_eq!(ended.events("dead_lettered").len(), 2, "{ended}");
     // At these lengths, the broker's error text is truncated within the queue type.

@@ -11,7 +11,7 @@ fn a_command_that_hangs_fails_at_its_timeout() {
     env::new_task(broker, &admin.queue, &["600"]).expect(0);
 
     let options = ["--timeout", "200ms", "--retries", "0"];
-    let ended = run(broker, &admin.queue, &options, &["sleep", "{}"]).expect(0);
+    let ended = run(broker, &admin.queue, &options, &["sleep", "{}"]).expect(1);
     let error = ended.events("dead_lettered")[0]["error"].to_string();
     assert!(error.contains("--timeout"), "{ended}");
 }

@@ -36,7 +36,7 @@ fn a_shell_loop_replies_with_an_output_or_an_error() {
     done"#;
 
     let (ended, dead) = run_quietly(&["a", "bad", "c"], &["--json-lines"], &["sh", "-c", script]);
-    assert_eq!(ended.expect(0).stdout.matches("fine;").count(), 2);
+    assert_eq!(ended.expect(1).stdout.matches("fine;").count(), 2);
     assert_eq!(dead, [["bad", "COMMAND refused it: no such film"]]);
 }
 
@@ -107,7 +107,7 @@ print('goodbye')";
         &["python3", "-uc", program],
     );
     assert_eq!(dead, [["bad", "exit code 1"]]);
-    let ended = ended.expect(0).says("model loaded").says("goodbye");
+    let ended = ended.expect(1).says("model loaded").says("goodbye");
     assert_eq!(ended.stdout, "1\n2\n3\n");
 }
 

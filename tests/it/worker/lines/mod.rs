@@ -65,7 +65,7 @@ fn a_shell_loop_keeps_its_state_and_refuses_a_task() {
     done"#;
 
     let (ended, dead) = run_quietly(&["a", "bad", "c"], &["--lines"], &["sh", "-c", script]);
-    assert_eq!(ended.expect(0).stdout, "1 a\n3 c\n");
+    assert_eq!(ended.expect(1).stdout, "1 a\n3 c\n");
     assert_eq!(dead, [["bad", "COMMAND refused it: no such film"]]);
 }
 
@@ -77,7 +77,7 @@ fn a_reply_can_report_a_failure() {
     let program = "import os, sys
 for line in sys.stdin: print('\\x15no such film' if 'bad' in line else os.getpid())";
     let worker = python(&admin, &["--retries", "0", "--exit-when-empty"], program);
-    let ended = worker.ended().expect(0);
+    let ended = worker.ended().expect(1);
     assert_eq!(ended.bodies("done"), ["good", "better"]);
     let why = "COMMAND refused it: no such film";
     assert_eq!(dead(&ended), [["bad", why]]);
@@ -104,7 +104,7 @@ for line in sys.stdin:
     print(line, end='')
     if line == '100\\n': sys.exit()";
     let worker = python(&admin, &["--retries", "0", "--exit-when-empty"], program);
-    let ended = worker.ended().expect(0);
+    let ended = worker.ended().expect(1);
     assert_eq!(ended.events("done").len(), 198, "{ended}");
     let expected = [["50", "exit code 3"], ["150", "ended by signal 6 (ABRT)"]];
     assert_eq!(dead(&ended), expected);
@@ -183,7 +183,7 @@ for line in sys.stdin:
     print(line, end='')";
     let limits = ["--timeout", "3s", "--kill-after", "2s", "--retries", "0"];
     let options = [&limits[..], &["--exit-when-empty"]].concat();
-    let ended = python(&admin, &options, program).ended().expect(0);
+    let ended = python(&admin, &options, program).ended().expect(1);
     // The timeout applies to each task separately.
     assert_eq!(ended.bodies("done"), ["0", "1.1", "1.2", "1.3"]);
     let late = "took longer than 3s (--timeout)";

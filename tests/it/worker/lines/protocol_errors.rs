@@ -16,7 +16,7 @@ fn fails_alone(mistake: &str, reason: &str) -> Ended {
         matches!(&dead[..], [[body, error]] if body == "bad" && error.contains(reason)),
         "{dead:?}"
     );
-    ended.expect(0)
+    ended.expect(1)
 }
 
 #[test]

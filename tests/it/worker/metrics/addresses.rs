@@ -9,7 +9,7 @@ use std::path::Path;
 fn refused(address: &str) -> Ended {
     let mut worker = command("worker");
     worker.args(["-u", &env::shared().url, "-q", "it-never-declared"]);
-    worker.args(["--metrics", address]);
+    worker.args(["--dot", "1s", "--metrics", address]);
     spawn(worker).ended()
 }
 

@@ -60,7 +60,7 @@ pub struct FailureArgs {
     #[arg(long, value_name = "DUR", value_parser = breaker_mode)]
     pub circuit_breaker: Option<BreakerMode>,
 
-    /// Also exit with 1 for dropped tasks, and for the dead letters of other workers
+    /// Also exit with 1 for dropped tasks and older dead letters
     ///
     /// A worker that ends by itself always exits with 1 if it has dead-lettered a task, which the broker then keeps
     /// for `worker dead`. With this option, so does a worker that is stopped, or has dropped a task under

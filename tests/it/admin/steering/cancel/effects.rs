@@ -146,7 +146,7 @@ fn tasks_sent_or_replayed_after_a_cancellation_run() {
         "--",
         "false",
     ];
-    worker(broker, queue, &options).expect(0);
+    worker(broker, queue, &options).expect(1);
     sent(broker, queue, &["--id", "job", "first"]);
     worker(broker, queue, &["--cancel", "job", &letter]).expect(0);
     sent(broker, queue, &["--id", "job", "second"]);

@@ -65,7 +65,7 @@ fn whatever_is_sent_right_after_the_command_runs() {
         "--",
         "false",
     ])
-    .expect(0);
+    .expect(1);
     // The first cancellation on a queue is slow anyway.
     job.run(&["--cancel", "other"]).expect(0);
     job.run(&["--cancel", "j"]).expect(0);
