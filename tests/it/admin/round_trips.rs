@@ -1,4 +1,4 @@
-use super::{new_queue, run, send};
+use super::{run, send};
 use crate::env::{self, Admin, Ended, LatencyProxy};
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Hosts that cannot be started, are lost or hang, and a launcher that is stopped.
 
 use super::hosts::{Hosts, PLAIN, Setup};
-use crate::env::{self, Admin, Running};
+use crate::env::{self, Running};
 use rustix::process::Signal;
 use std::os::unix::process::CommandExt as _;
 use std::process::Stdio;
