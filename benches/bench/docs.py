@@ -38,6 +38,7 @@ UNPUBLISHED = (
     "python",
     "true-2-watched",
     "lines-watched",
+    "default-",
     "dead-",
     "history-",
 )

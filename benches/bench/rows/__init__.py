@@ -11,6 +11,7 @@ from . import (
     commands,
     consume,
     dead,
+    default_queue,
     fleet,
     history,
     jobs,
@@ -27,7 +28,7 @@ from . import (
 
 def all_rows(quick: bool) -> list[Row]:
     modules = [run, age, jobs, ssh, transfer, overlap, one, bulk, consume, commands, lines]
-    modules += [application, wait, fleet, until_done, dead, history]
+    modules += [default_queue, application, wait, fleet, until_done, dead, history]
     rows = [row for module in modules for row in module.rows(quick)]
     baseline.add_to(rows)
     return rows

@@ -24,7 +24,7 @@ def file_of(lab: Lab, count: int) -> Path:
 def ours(lab: Lab) -> Sample:
     lab.empty(QUEUE)
     count = lab.size(100_000, 20_000)
-    command = [lab.ours("new_task"), "--file", str(file_of(lab, count)), "--window", WINDOW]
+    command = [lab.ours("new_task"), "--queue-type", "classic", "--file", str(file_of(lab, count)), "--window", WINDOW]
     return run(lab, command, count, queue=QUEUE)
 
 

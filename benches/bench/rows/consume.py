@@ -19,7 +19,7 @@ def ours(prefetch: int, *options: str) -> Callable[[Lab], Sample]:
     def contender(lab: Lab) -> Sample:
         count = count_of(lab, prefetch)
         lab.fill(QUEUE, count)
-        command = [lab.ours("worker"), "-p", str(prefetch), "--max-tasks", str(count), *options]
+        command = [lab.ours("worker"), "--dot", "0s", "-p", str(prefetch), "--max-tasks", str(count), *options]
         return run(lab, command, count, queue=QUEUE)
 
     return contender

@@ -134,7 +134,7 @@ def ours(job: Job, lab: Lab) -> Sample:
         if job.ends_with_last_success:
             while done_in(directory) < job.good_tasks and time.monotonic() < started + TIMEOUT:
                 time.sleep(0.02)
-        elif codes := {process.wait(TIMEOUT) for process in processes} - {0}:
+        elif codes := {process.wait(TIMEOUT) for process in processes} - {0, int("bad" in job.tasks)}:
             raise Failed(f"exit codes {codes}")
         return sample(job, directory, time.monotonic() - started, job.ideal)
 

@@ -36,7 +36,7 @@ def ours_with_python(count: int, program: str, *options: str) -> Callable[[Lab],
 def simulated(lab: Lab) -> Sample:
     count = lab.size(60_000, 20_000)
     lab.fill(QUEUE, count)
-    return run(lab, [lab.ours("worker"), "-p", "300", "--exit-when-empty"], count, queue=QUEUE)
+    return run(lab, [lab.ours("worker"), "--dot", "0s", "-p", "300", "--exit-when-empty"], count, queue=QUEUE)
 
 
 def celery(lab: Lab) -> Sample:

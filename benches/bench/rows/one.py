@@ -19,7 +19,7 @@ NO_CONFIRM = "no confirm"
 
 def commands(lab: Lab, name: str) -> list[str]:
     builders: dict[str, Callable[[], list[str]]] = {
-        "new_task": lambda: [lab.ours("new_task"), "0123456789abcdef"],
+        "new_task": lambda: [lab.ours("new_task"), "--queue-type", "classic", "0123456789abcdef"],
         FRAMES: lambda: [lab.peers(), "frames", "--queue", QUEUE, "--count", "1"],
         LIBRARY: lambda: [lab.peers(), "publish-amiquip", "--queue", QUEUE, "--count", "1"],
         "amqp-publish": lambda: [lab.tool("amqp-publish"), "-p", "-r", QUEUE, "-b", "0123456789abcdef"],
