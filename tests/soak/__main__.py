@@ -1,6 +1,6 @@
 """Both commands under fire on real brokers: many short jobs, each checked against the rules in ledger.py,
 pauses.py, bad_hosts.py, ordinary.py, runs.py, hosts.py, crashes.py, lists.py, directories.py, transfer.py,
-power_cuts.py, unequal_hosts.py and applications.py. scripts/soak says how to use it."""
+power_cuts.py, power_cut_queues.py, unequal_hosts.py and applications.py. scripts/soak says how to use it."""
 
 import argparse
 import itertools
@@ -24,6 +24,7 @@ import evidence
 import hosts
 import ordinary
 import plan
+import power_cut_queues
 import power_cuts
 import records
 import runs
@@ -206,6 +207,7 @@ try:
         applications.run(soak)
         soak.print_figures({})
     elif arguments.power_cuts:
+        power_cut_queues.run(soak, arguments.power_cuts)
         power_cuts.run(soak, arguments.power_cuts)
         soak.print_figures({})
     else:

@@ -6,7 +6,7 @@ Rule 4: with retries on and a healthy worker that stays connected, no good task 
 import itertools
 
 from job import Job
-from plan import WORKER_OPTIONS, Plan, WorkerPlan
+from plan import QUEUE_TYPES, WORKER_OPTIONS, Plan, WorkerPlan
 
 HEALTH = ["broken", "slowly-broken", "hanging", "half-broken"]
 SIZES = [1, 2, 4, 12, 60]
@@ -28,7 +28,7 @@ def draw(random, health):
         return random.choice(WORKER_OPTIONS["slots"]) + random.choice(WORKER_OPTIONS["prefetch"]) + breaker
 
     workers = [WorkerPlan(options(), retries), WorkerPlan(options(), retries, health)]
-    return Plan(queue_type=random.choice(["classic", "quorum"]), workers=workers, shares={"nap": 1, "long": 1})
+    return Plan(queue_type=random.choice(QUEUE_TYPES), workers=workers, shares={"nap": 1, "long": 1})
 
 
 class BadHostJob(Job):

@@ -25,6 +25,8 @@ EXTRAS = [
     ["--max-backlog", "300", "--backlog-timeout", "5s"],
     ["--header", "soak=yes"],
 ]
+# The options with which a worker ends by itself.
+ENDINGS = {"--exit-when-empty", "--until-done", "--idle-timeout", "--max-tasks"}
 WORKING = (
     "--heartbeat 2s --connect-timeout 3s --backoff 200ms --timeout 1500ms --kill-after 200ms --fatal-exit 65 "
     "--max-redeliveries 6"
@@ -34,7 +36,8 @@ WORKING = (
 def on_queue(program, job, random, is_near=False):
     """The start of a command line for the job's queue, directly or through the links."""
     url = job.site.draw_url(random, is_near)
-    line = [BIN / program, "-u", url, "-q", job.queue, "--queue-type", job.plan.queue_type, "--log-format", "json"]
+    line = [BIN / program, "-u", url, "-q", job.queue, "--log-format", "json"]
+    line += ["--queue-type", job.plan.queue_type] if job.plan.queue_type else []
     records = job.plan.history == "all" or (job.plan.history == "some" and random.random() < 0.7)
     return line + ["--history"] * records + ["--max-priority", "5"] * job.plan.has_priorities
 
@@ -128,7 +131,7 @@ class Run:
     task_starts: list
     was_uninformed: bool
     task_events: list
-    has_finished_job: bool  # it had --until-done, and exited with 0
+    has_finished_job: bool  # it had --until-done, and found the job finished
     may_lack_records: bool
     recorded_successes: int
 
@@ -154,7 +157,7 @@ class Worker(threading.Thread):
                 log.seek(before)
                 output = log.read()
             starts = pauses.task_starts(output)
-            has_finished_job = "--until-done" in process.args and process.returncode == 0
+            has_finished_job = "--until-done" in process.args and process.returncode in (0, 1)
             facts = starts, pauses.UNINFORMED in output, finished.task_events(output), has_finished_job
             may_lack_records = process.returncode < 0 or "the history is incomplete" in output
             successes = output.count('"event":"done"') if "--history" in process.args else 0
@@ -207,6 +210,10 @@ class Worker(threading.Thread):
         allowed = {"to work": by_itself, "kill": by_itself, "stop": [0, 69], "force stop": [0, 69, 130]}[told]
         if "--until-done" in process.args:
             allowed = [*allowed, 73, 75]  # 73: no sender has created the queue yet
+        if "--exit-when-empty" in process.args and "was known to be empty" in output:
+            allowed = [*allowed, 75]
+        if ENDINGS.intersection(process.args) and '"event":"dead_lettered"' in output:
+            allowed = [*allowed, 1]
         was_starting = code == -signal.SIGTERM and "stop" in told and not output
         was_left_behind = code == 75 and "no task has succeeded on this host" in output
         # Some tasks kill their worker.

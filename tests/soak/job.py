@@ -59,7 +59,8 @@ class Job:
             self.drain()
         self.stop_workers()
         figures = self.check()
-        self.soak.say(f"{self.queue} ({self.plan.queue_type}, {self.plan.mode or 'one-shot'}): {dict(+figures)}")
+        kind = f"{self.plan.queue_type or 'default type'}, {self.plan.mode or 'one-shot'}"
+        self.soak.say(f"{self.queue} ({kind}): {dict(+figures)}")
         if not self.is_wrong:
             subcommands.run(self, ["delete", "--yes"])
             shutil.rmtree(self.folder)

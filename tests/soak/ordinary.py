@@ -13,7 +13,7 @@ import subcommands
 from broker import ENVIRONMENT
 from cast import SENDING, on_queue
 from job import STUCK, Job
-from plan import WORKER_OPTIONS, Plan, WorkerPlan
+from plan import QUEUE_TYPES, WORKER_OPTIONS, Plan, WorkerPlan
 
 # How many seconds after the others the last task comes. `wait` would have returned by then.
 LATENESS = 8
@@ -25,7 +25,7 @@ def draw(random):
         WorkerPlan(random.choice(WORKER_OPTIONS["slots"]) + random.choice(WORKER_OPTIONS["prefetch"]), retries)
         for _ in range(random.randint(1, 3))
     ]
-    queue_type = random.choice(["classic", "quorum"])
+    queue_type = random.choice(QUEUE_TYPES)
     return Plan(queue_type=queue_type, workers=workers, shares={}, has_priorities=queue_type == "classic")
 
 

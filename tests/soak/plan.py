@@ -14,6 +14,7 @@ WORKER_OPTIONS = {
 }
 # Starts per second, the same for all workers of a job. Even a busy machine could exceed the lower one.
 RATES = [None, None, None, None, None, 40, 150]
+QUEUE_TYPES = [None, None, "classic", "quorum"]
 RETRIES = [0, 1, 2, 2]
 HEALTH = ["healthy", "healthy", "healthy", "broken", "half-broken"]
 
@@ -27,7 +28,7 @@ class WorkerPlan:
 
 @dataclass
 class Plan:
-    queue_type: str
+    queue_type: str | None  # the value of --queue-type
     workers: list
     shares: dict  # how likely each kind of task is
     mode: str | None = None  # "lines" or "json-lines" for a persistent command, whose results are checked
@@ -60,7 +61,7 @@ def short_job(random):
         for _ in range(random.randint(1, 3))
     ]
     return Plan(
-        queue_type=random.choice(["classic", "quorum"]),
+        queue_type=random.choice(QUEUE_TYPES),
         workers=workers,
         shares=shares(PERSISTENT_KINDS if mode else KINDS, bad_factor=random.choice([0, 1, 10, 100])),
         mode=mode,
