@@ -247,3 +247,19 @@ fn memory_stays_bounded_with_a_slow_reader() {
     // 64 of 400 results are delivered before the first is read.
     assert!(peak < 20 * 1024, "{peak} KiB");
 }
+
+#[test]
+fn a_continued_collection_fails_for_a_failure_that_an_earlier_call_has_printed() {
+    env::replay(
+        &mut env::Shell::new(),
+        "
+$ new_task --quiet --results night --each bad good && worker --quiet --max-tasks 1 --retries 0 -- test {} = good
+[exit 1]
+$ new_task --collect night --wait-timeout 2s
+[exit 75]
+$ worker --quiet --max-tasks 1 -- true && new_task --collect night 2>&1
+…include 1 failed task…
+[exit 1]
+",
+    );
+}

@@ -133,6 +133,11 @@ impl<'a, 'r> Collector<'a, 'r> {
         }
     }
 
+    /// Returns the number of tasks whose last collected result is a failure, whichever call has collected it.
+    pub(super) fn failures_in_all(&self) -> u64 {
+        self.state.progress().failed
+    }
+
     /// Returns the number of results that nobody has collected yet.
     pub(super) fn remaining(&self) -> u64 {
         self.state.progress().waiting

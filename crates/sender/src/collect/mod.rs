@@ -10,7 +10,7 @@ use collector::{Collector, CollectorConfig};
 use wq_amqp::Connection;
 use wq_amqp::connector::Connector;
 use wq_base::output::Report;
-use wq_base::{ExitCode, Fault, Kind, SignalEscalation, on_signal};
+use wq_base::{ExitCode, Fault, Kind, SignalEscalation, counted, on_signal};
 use wq_queue::queues::{IndexWriter, QueueType, ResultsName, ResultsQueue};
 
 /// Runs `--collect`: prints the results that are stored as `name`, until no more are expected.
@@ -53,6 +53,7 @@ pub(crate) fn run(
     let outcome = collector.run(&connector);
 
     let counts = collector.counts();
+    let failures_in_all = collector.failures_in_all();
     let remaining = collector.remaining();
     reporter.clear_bar();
     reporter.collect_summary(counts);
@@ -67,10 +68,17 @@ pub(crate) fn run(
     index.prune_results();
     // Fail if stdout could not be written.
     report.result()?;
-    Ok(match counts.failed {
-        0 => ExitCode::DONE,
-        _ => ExitCode::FAILURE,
-    })
+
+    match (counts.failed, failures_in_all) {
+        (0, 0) => Ok(ExitCode::DONE),
+        (0, earlier) => {
+            let tasks = counted(earlier, "failed task");
+            let text =
+                format!("the results `{name}` include {tasks}, which an earlier call has printed");
+            Err(Fault::new(Kind::Other, text))
+        }
+        _ => Ok(ExitCode::FAILURE),
+    }
 }
 
 /// Runs `--collect --status`: prints the counts of the results that are stored as `name`, without collecting any.
