@@ -99,7 +99,9 @@ impl EventLoop<'_> {
         };
 
         let queue = &self.config.queue.name;
-        let text = format!("stopped before queue `{queue}` was known to be {end}");
+        let text = format!(
+            "stopped before queue `{queue}` was known to be {end}; another worker can continue it"
+        );
         Err(Fault::new(Kind::NotAccepted, text))
     }
 
