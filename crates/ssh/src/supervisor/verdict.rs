@@ -12,7 +12,8 @@ impl Supervisor {
             return exit;
         }
 
-        let has_ended_by_itself = !self.was_signalled() && !self.was_asked_to_stop;
+        let was_stopped = self.was_signalled() || self.was_asked_to_stop;
+        let has_ended_by_itself = self.finished_at.is_some() || !was_stopped;
         if self.settings.counts_dead_letters && self.has_dead_letter && has_ended_by_itself {
             return error(ExitCode::FAILURE, "some tasks failed permanently");
         }

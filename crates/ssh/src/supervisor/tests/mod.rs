@@ -288,6 +288,19 @@ fn the_dead_letter_of_a_lost_worker_fails_a_job_that_ends_by_itself() {
 }
 
 #[test]
+fn a_dead_letter_fails_a_finished_job_although_its_worker_was_stopped() {
+    let mut job = Supervisor::with(UNTIL_DONE, 2);
+    job.on_dead_letter();
+    let stopped = Exit {
+        code: ExitCode::NOT_ACCEPTED,
+        error: None,
+    };
+    job.on_event(1, Event::Exited(stopped, Reason::Requested));
+    job.exit(0, 0, None);
+    assert_eq!(job.code(), Some(1));
+}
+
+#[test]
 fn with_max_tasks_a_slow_host_gets_its_share() {
     for (has_max_tasks, code) in [(false, Some(0)), (true, None)] {
         let mut job = Supervisor::with(
