@@ -6,21 +6,37 @@
 use super::cursor::Cursor;
 use std::time::Duration;
 use wq_amqp::connector::Connector;
+use wq_amqp::{Connection, Properties};
 use wq_base::{Fault, Kind};
 use wq_queue::queues::QueueName;
-use wq_queue::task::headers::{has_outlived_delivery_limit, is_near_delivery_limit};
+use wq_queue::task::headers::{DEFAULT_DELIVERY_LIMIT, delivery_count};
 
-/// How long the broker may take to confirm the copies of one batch.
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the broker may take to confirm the copies of one batch. An alarm holds up a command for this long.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Whether the letters of `cursor` need copies. The first letter is the oldest, and has been read most often.
-pub(super) fn is_due(cursor: &Cursor<'_>) -> bool {
-    cursor.peek().is_some_and(is_near_delivery_limit)
+/// The number of readings after which letters are renewed. Applications often choose a limit as low as three.
+pub(super) const MAX_READINGS: u64 = 2;
+
+/// Returns how often the letters of `cursor` have been read. The first letter is the oldest, and was read most often.
+pub(super) fn readings(cursor: &Cursor<'_>) -> u64 {
+    cursor.peek().map_or(0, delivery_count)
 }
 
-/// Whether the letters of `cursor` are safe even without copies, as far as their count shows.
-pub(super) fn is_optional(cursor: &Cursor<'_>) -> bool {
-    cursor.peek().is_some_and(has_outlived_delivery_limit)
+/// Whether letters with this many `readings` are near the default limit. Beyond it, their queue evidently has another.
+pub(super) fn is_urgent(readings: u64) -> bool {
+    (DEFAULT_DELIVERY_LIMIT / 2..=DEFAULT_DELIVERY_LIMIT).contains(&readings)
+}
+
+/// Opens a connection for the copies. Fails if the user may not publish, which costs the letters no reading.
+pub(super) fn connect(connector: &Connector) -> Result<Connection, Fault> {
+    // During an alarm, the broker blocks a connection that publishes, and the letters must stay readable.
+    let mut connection = connector.without_retries().connect()?;
+
+    // No queue has the empty name. An alarm blocks a connection only after its first message.
+    for _ in 0..2 {
+        connection.publish_through("", "", Properties::default(), &[], CONFIRM_TIMEOUT)?;
+    }
+    Ok(connection)
 }
 
 /// Moves every letter of `cursor` to the end of its `queue`, in order. A letter is removed only after the broker has
@@ -28,11 +44,8 @@ pub(super) fn is_optional(cursor: &Cursor<'_>) -> bool {
 pub(super) fn renew(
     mut cursor: Cursor<'_>,
     queue: &QueueName,
-    connector: &Connector,
+    mut connection: Connection,
 ) -> Result<(), Fault> {
-    // During an alarm, the broker blocks a connection that publishes, and the letters must stay readable.
-    let mut connection = connector.without_retries().connect()?;
-
     loop {
         let batch = cursor.next_batch(drop)?;
         if batch.is_empty() {

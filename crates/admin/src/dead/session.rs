@@ -160,18 +160,21 @@ impl<'a> Session<'a> {
     /// RabbitMQ 4.3 on. In earlier versions, a quorum queue counts each read as a delivery and may drop a message under
     /// a `delivery-limit` policy, which clients cannot see.
     pub(super) fn can_read_without_loss(&self) -> bool {
-        let is_classic = |channel: Channel| {
-            let arguments = Destination::Dead(self.queue.clone()).arguments(
-                &self.config.queue,
-                QueueType::Classic,
-                self.connection.version(),
-            );
-            channel.declare(self.queue.as_str(), &arguments).is_ok()
-        };
-
-        let may_declare = self.channel.is_some() && self.config.queue.declare == Declare::Yes;
         self.connection.version() >= FIRST_WITH_FREE_REQUEUES
-            || (may_declare && self.connection.share().channel().is_ok_and(is_classic))
+            || self.is_declared_as(QueueType::Classic)
+    }
+
+    /// Whether the queue is known to be just as a worker creates it with `queue_type`.
+    fn is_declared_as(&self, queue_type: QueueType) -> bool {
+        if self.channel.is_none() || self.config.queue.declare == Declare::No {
+            return false;
+        }
+
+        let destination = Destination::Dead(self.queue.clone());
+        let arguments =
+            destination.arguments(&self.config.queue, queue_type, self.connection.version());
+        let declare = |channel: Channel| channel.declare(self.queue.as_str(), &arguments).is_ok();
+        self.connection.share().channel().is_ok_and(declare)
     }
 
     pub(super) fn watch_room(&self, report: &Report) -> Option<RoomWatch<'a>> {
@@ -192,23 +195,35 @@ impl<'a> Session<'a> {
         Ok(readers(&self.connection, queue, counts) > 0)
     }
 
-    /// Like [`Self::wait_for_turn`], but first replaces the letters with copies if they are near the delivery limit.
+    /// Like [`Self::wait_for_turn`], but first replaces the letters with copies if they may be near a delivery limit.
     fn wait_for_turn_and_renew<'s>(
         &'s self,
         channel: &'s Channel,
         report: &Report,
     ) -> Result<Turn<'s>, Fault> {
         let mut first_turn = self.wait_for_turn(channel, report)?;
-        let Some(cursor) = first_turn.cursor.take_if(|cursor| renewal::is_due(cursor)) else {
-            return Ok(first_turn);
-        };
+        let readings = first_turn.cursor.as_ref().map_or(0, renewal::readings);
 
-        let is_optional = renewal::is_optional(&cursor);
-        match renewal::renew(cursor, self.queue, &self.connector) {
-            Ok(()) => {}
+        // Our own quorum queues have in effect no limit.
+        if readings < renewal::MAX_READINGS || self.is_declared_as(QueueType::Quorum) {
+            return Ok(first_turn);
+        }
+
+        let renewed = renewal::connect(&self.connector).and_then(|connection| {
+            let cursor = first_turn.cursor.take();
+            cursor.map_or(Ok(()), |cursor| {
+                renewal::renew(cursor, self.queue, connection)
+            })
+        });
+        match renewed {
             Err(fault) if fault.kind == Kind::Interrupted => return Err(fault),
-            Err(_) if is_optional => {}
-            Err(fault) => report.warn_always(&renewal::describe_failure(self.queue, &fault)),
+            Err(fault) if renewal::is_urgent(readings) => {
+                report.warn_always(&renewal::describe_failure(self.queue, &fault));
+            }
+            Ok(()) | Err(_) => {}
+        }
+        if first_turn.cursor.is_some() {
+            return Ok(first_turn);
         }
 
         let mut turn = self.wait_for_turn(channel, report)?;

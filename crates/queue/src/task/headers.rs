@@ -113,19 +113,15 @@ pub fn uncounted(task: &Task, redelivered: bool) -> u64 {
 }
 
 /// The redeliveries after which a quorum queue discards a message by default, since RabbitMQ 4.0.
-const DEFAULT_DELIVERY_LIMIT: u64 = 20;
+pub const DEFAULT_DELIVERY_LIMIT: u64 = 20;
 
 /// Whether a quorum queue has counted so many deliveries of this message that a copy should replace it.
 pub fn is_near_delivery_limit(properties: &Properties) -> bool {
     delivery_count(properties) >= DEFAULT_DELIVERY_LIMIT / 2
 }
 
-/// Whether this message has survived so many deliveries that its queue cannot have the default limit.
-pub fn has_outlived_delivery_limit(properties: &Properties) -> bool {
-    delivery_count(properties) > DEFAULT_DELIVERY_LIMIT
-}
-
-fn delivery_count(properties: &Properties) -> u64 {
+/// The redeliveries that a quorum queue has counted towards its limit. A message from a classic queue has none.
+pub fn delivery_count(properties: &Properties) -> u64 {
     let count = properties.header(DELIVERY_COUNT);
     count.and_then(|text| text.parse().ok()).unwrap_or(0)
 }

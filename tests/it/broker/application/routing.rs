@@ -1,7 +1,7 @@
 //! A task keeps its routing key, and stays with its queue.
 
 use super::shell;
-use crate::env::{self, replay};
+use crate::env::{self, Version, replay};
 
 #[test]
 #[ignore = "needs pika"]
@@ -133,10 +133,34 @@ $ worker delete --yes -q $Q-b && worker delete --yes -q $Q-c && app delete $Q-fa
 #[ignore = "needs pika"]
 fn letters_in_a_quorum_queue_outlive_its_delivery_limit_in_order() {
     replay(&mut shell(), "
-$ app queue $Q-failed x-queue-type=quorum x-delivery-limit=12 && app queue $Q && seq 30 | new_task --quiet -f -
+$ app queue $Q-failed x-queue-type=quorum x-delivery-limit=3 && app queue $Q && seq 30 | new_task --quiet -f -
 $ worker --quiet --retries 0 --exit-when-empty --dead-letter-queue $Q-failed -- false
 [exit 1]
 $ for _ in $(seq 25); do worker dead list --bodies --dead-letter-queue $Q-failed 2>&1 | diff - <(seq 30) || break; done > diff
 $ ! grep . diff && worker dead replay --quiet --dead-letter-queue $Q-failed && app holds $Q 30 && app delete $Q-failed
 ");
+}
+
+#[test]
+#[ignore = "needs pika"]
+fn letters_that_cannot_be_copied_cause_a_warning_before_the_default_limit() {
+    if env::shared().version() >= Version(4, 3, 0) {
+        return env::report_skipped(env::shared().version(), "a reading is no delivery");
+    }
+
+    let user = env::unique("reader");
+    env::shared().add_users([(&*user, "pw", [".*", "^$", ".*"])]);
+    let url = env::shared().url_with(&format!("{user}:pw"), "");
+
+    replay(&mut shell(), &format!("
+$ app queue $Q-failed x-queue-type=quorum && app queue $Q && app publish '' $Q-failed a
+$ warnings() {{ for _ in $(seq $1); do worker dead list -u {url} --dead-letter-queue $Q-failed; done 2>&1 | grep -c 'may soon discard'; }}
+$ warnings 10
+0
+[exit 1]
+$ warnings 2
+2
+$ app holds $Q-failed 1 && app delete $Q-failed
+"));
+    env::shared().delete_users([&*user]);
 }
