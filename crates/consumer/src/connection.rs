@@ -1,7 +1,7 @@
 //! The connection on which the worker receives tasks. It declares the work queue, starts consumers, and acknowledges or
 //! requeues deliveries.
 
-use crate::core::{Ack, Counts, Input};
+use crate::core::{Ack, Counts, Input, QueueKind};
 use crossbeam_channel::Receiver;
 use std::cell::Cell;
 use std::thread;
@@ -12,8 +12,8 @@ use wq_amqp::{
 };
 use wq_base::{Fault, Kind, refusal};
 use wq_queue::queues::{
-    Declare, KnownQueue, QueueType, WorkQueue, consumer_timeout, describe_missing_leader, inspect,
-    inspect_briefly, is_timeout_refused, verify_zeros,
+    DEFAULT_QUEUE, Declare, KnownQueue, QueueType, WorkQueue, consumer_timeout,
+    describe_missing_leader, inspect, inspect_briefly, is_timeout_refused, verify_zeros,
 };
 
 /// The first RabbitMQ version in which a task that is requeued to a quorum queue keeps its position and does not count
@@ -91,9 +91,20 @@ impl<'a> QueueConnection<'a> {
     /// Builds the `Input::Opened` that tells the worker's state machine the properties of the declared queue.
     pub(crate) fn opened(&self, known: &KnownQueue) -> Input {
         Input::Opened {
+            kind: self.queue_kind(known),
             allows_prefetching: known.allows_prefetching(),
             requeue_is_free: self.is_quorum()
                 && self.connection.version() >= FIRST_WITH_FREE_REQUEUE,
+        }
+    }
+
+    fn queue_kind(&self, known: &KnownQueue) -> QueueKind {
+        if known.has_default_limit {
+            QueueKind::Default
+        } else if self.queue.name.as_str() == DEFAULT_QUEUE {
+            QueueKind::Tutorial
+        } else {
+            QueueKind::Other
         }
     }
 

@@ -148,3 +148,40 @@ fn a_long_task_on_a_new_queue_runs_once() {
         .expect(0);
     assert!(!ended.stderr.contains("warning"), "{ended}");
 }
+
+#[test]
+#[ignore = "slow"]
+fn looks_at_the_tutorials_queue_discard_no_task() {
+    let (broker, vhost) = (env::shared(), env::unique("looks"));
+    broker.add_limited_vhost(&vhost, "guest", 100);
+    let url = broker.url_with("guest:guest", &format!("/{vhost}"));
+
+    let mut shell = Shell::new();
+    shell.run(&format!("export AMQP_URL={url} && unset TASK_QUEUE"));
+    env::replay(
+        &mut shell,
+        "
+$ new_task --quiet --each a b c
+$ for _ in $(seq 25); do worker --ack never --quiet --max-tasks 3 -- echo {} 2> /dev/null | xargs; done | uniq -c
+… 25 a b c
+$ worker --quiet --exit-when-empty --max-redeliveries 30 -- echo {} | sort | xargs
+a b c
+",
+    );
+    broker.delete_vhost(&vhost);
+}
+
+#[test]
+#[ignore = "slow"]
+fn prefetched_tasks_that_a_pause_returns_are_not_marked_as_redelivered() {
+    env::replay(
+        &mut Shell::new(),
+        "
+$ seq 20 | new_task --quiet -f -
+$ worker --quiet -p 20 --exit-when-empty -- sh -c 'echo $TASK_REDELIVERED >> ran; until [ -e go ]; do sleep 0.05; done' &
+$ until [ -e ran ]; do sleep 0.05; done; worker pause && touch go
+$ until worker --status | grep -q 'ready 19'; do sleep 0.1; done; worker resume && wait $! && uniq -c ran
+… 20 0
+",
+    );
+}

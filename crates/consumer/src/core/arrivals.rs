@@ -4,7 +4,7 @@
 use super::recently_finished::is_same_task;
 use super::settlement::AttemptReport;
 use super::tasks::{Held, STARTED, Stage};
-use super::{Ack, Disposition, Event, TaskEvent, Worker};
+use super::{Ack, Disposition, Event, QueueKind, TaskEvent, Worker};
 use std::sync::Arc;
 use std::time::Duration;
 use wq_amqp::AckToken;
@@ -39,9 +39,11 @@ impl Worker {
             self.leave_input_of_run(held);
         } else if self.finished_inputs.has(&held.job.task) {
             self.skip_finished(held);
+        } else if self.settings.ack == Ack::Never && self.needs_renewal(&held) {
+            self.settle(held, Disposition::CountRedelivery, AttemptReport::default());
         } else if self.settings.ack != Ack::After || !needs_check {
             self.put(Stage::Ready, held);
-        } else if self.needs_renewal(&held) {
+        } else if self.needs_renewal(&held) && self.may_still_run(&held) {
             self.renew(held);
         } else if !self.merge_duplicate(&held) {
             self.classify_redelivery(held);
@@ -63,12 +65,15 @@ impl Worker {
         self.stop.forbid_starts();
     }
 
-    /// Whether `held` is a redelivery of a task that still runs here, and lost connections have brought it near the
-    /// delivery limit of its quorum queue.
+    /// Whether `held` is near the delivery limit of its quorum queue, and a copy can take its place.
     fn needs_renewal(&self, held: &Held) -> bool {
-        self.counts_redeliveries()
+        // A worker that only looks at tasks, or simulates them, must not rewrite an application's messages.
+        let does_real_work = self.settings.ack == Ack::After && !self.settings.is_simulated;
+        let may_copy = does_real_work || self.consumer.queue_kind() == QueueKind::Tutorial;
+
+        may_copy
+            && !self.tally.cannot_copy
             && headers::is_near_delivery_limit(&held.job.task.properties)
-            && self.may_still_run(held)
     }
 
     /// Replaces the task with a copy, whose deliveries the queue counts from zero. The copy drops the queue's count,
@@ -143,7 +148,7 @@ impl Worker {
         // The count must be stored in a copy before the task runs, because the task may kill this worker.
         let needs_counting_copy =
             self.counts_redeliveries() && headers::uncounted(task, held.job.redelivered) > 0;
-        if needs_counting_copy {
+        if needs_counting_copy || self.needs_renewal(&held) {
             let text = format!("redelivery {count}: {}", task.line());
             self.report(Event::Detail(text));
             self.settle(held, Disposition::CountRedelivery, AttemptReport::default());
@@ -188,7 +193,9 @@ impl Worker {
         let count = redeliveries(&held.job);
         let limit = u64::from(self.settings.max_redeliveries);
         let delivery_count = headers::count(&held.job.task, headers::DELIVERY_COUNT);
-        let is_near_queue_limit = delivery_count >= MAX_DELIVERY_COUNT && !self.tally.cannot_copy;
+        let is_near_queue_limit = delivery_count >= MAX_DELIVERY_COUNT
+            && self.consumer.queue_kind() != QueueKind::Default
+            && !self.tally.cannot_copy;
         if limit == 0 || (count < limit && !is_near_queue_limit) {
             return None;
         }

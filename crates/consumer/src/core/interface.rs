@@ -40,6 +40,7 @@ pub enum Input {
         allows_prefetching: bool,
         /// Whether a requeued task keeps its position in the queue and does not count as redelivered.
         requeue_is_free: bool,
+        kind: QueueKind,
     },
     /// The consumer has started. This is the reply to [`WorkerAction::Consume`].
     Consuming,
@@ -377,4 +378,15 @@ pub enum PublishOutcome {
     Undecided(Fault),
     /// The worker cancelled the publishing before the message was sent.
     Withdrawn,
+}
+
+/// Whether the work queue is a quorum queue by our choice, rather than by its owner's.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum QueueKind {
+    /// The queue has our delivery limit, which is never reached.
+    Default,
+    /// The queue is the tutorial's, so it may have the broker's delivery limit.
+    Tutorial,
+    #[default]
+    Other,
 }

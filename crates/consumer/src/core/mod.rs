@@ -83,7 +83,7 @@ pub(crate) use exit::DISTANT;
 pub use exit::watcher_id;
 pub use interface::{
     ConsumeOn, Counts, Event, HoldCause, Input, Occupation, Outgoing, PeerSurvey, PublishOutcome,
-    TaskEvent, WorkerAction,
+    QueueKind, TaskEvent, WorkerAction,
 };
 pub(crate) use interface::{Exit, StopReason};
 pub(crate) use policy::Disposition;
@@ -204,7 +204,8 @@ impl Worker {
             Input::Opened {
                 allows_prefetching,
                 requeue_is_free,
-            } => self.on_opened(allows_prefetching, requeue_is_free),
+                kind,
+            } => self.on_opened(allows_prefetching, requeue_is_free, kind),
             Input::Consuming => self.on_consuming(),
             Input::ConsumerWithheld => self.on_consumer_withheld(),
             Input::Delivery(job, token) => self.on_delivery(job, token),

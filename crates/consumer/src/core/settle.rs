@@ -10,7 +10,8 @@ use super::consumer::Phase;
 use super::settlement::{AttemptReport, Settlement};
 use super::tasks::{Held, STARTABLE, Stage};
 use super::{
-    Ack, Disposition, Event, Outgoing, PublishOutcome, TaskEvent, Worker, WorkerAction, messages,
+    Ack, Disposition, Event, Outgoing, PublishOutcome, QueueKind, TaskEvent, Worker, WorkerAction,
+    messages,
 };
 use wq_amqp::AckToken;
 use wq_base::{Fault, Kind, escape};
@@ -363,7 +364,11 @@ impl Worker {
     /// as a redelivery, so this usually publishes a copy instead. A plain requeue is used if the queue does not count
     /// it and this worker has no consumer that would get the task back, or if no copy can be published.
     pub(super) fn release(&mut self, held: Held) {
-        let is_free = self.consumer.requeue_is_free() && self.phase() != Phase::Consuming;
+        // Even a free requeue sets `TASK_REDELIVERED`, which must not depend on a type that the user has not chosen.
+        let is_free = self.consumer.requeue_is_free()
+            && self.consumer.queue_kind() == QueueKind::Other
+            && self.phase() != Phase::Consuming;
+
         if is_free || held.token.is_none() || self.tally.cannot_copy {
             self.requeue(held);
         } else {

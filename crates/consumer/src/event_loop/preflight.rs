@@ -8,7 +8,8 @@ use wq_amqp::Connection;
 use wq_base::{Fault, Kind};
 use wq_observer::completion::check_may_watch;
 use wq_queue::queues::{
-    Auxiliary, Bounds, Declare, Destination, KnownQueue, inspect, inspect_briefly, version_warning,
+    Auxiliary, Bounds, DEFAULT_QUEUE, Declare, Destination, KnownQueue, inspect, inspect_briefly,
+    version_warning,
 };
 
 /// A queue with more tasks than this probably holds a real job rather than the tutorial's examples.
@@ -51,7 +52,9 @@ impl EventLoop<'_> {
         if let Some(text) = known.loss_warning(queue) {
             self.reporter.warn(&text);
         }
-        if core.ack == Ack::Never && known.may_limit_deliveries() {
+        // The tasks of the tutorial's queue are replaced by copies in time.
+        let is_tutorial = queue.name.as_str() == DEFAULT_QUEUE;
+        if core.ack == Ack::Never && known.may_limit_deliveries() && !is_tutorial {
             self.reporter.warn_always(
                 "--ack never: a quorum queue discards a task that is requeued more often than its delivery limit \
                  allows, which is 20 times by default since RabbitMQ 4.0",

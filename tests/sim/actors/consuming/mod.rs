@@ -45,8 +45,7 @@ struct Consumer {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
-    /// Holds the queue's actual type after a type mismatch. An empty type means a passive declare.
-    Declaring(Option<String>),
+    Declaring,
     Starting,
     /// No request is pending. The consumer may be running, cancelled or withheld.
     Running,

@@ -7,8 +7,9 @@ use crate::world::{InFlight, World};
 use std::sync::Arc;
 use wq_amqp::AckToken;
 use wq_base::refusal::Mismatch;
+use wq_broker_model::declaration::DeclareKind;
 use wq_broker_model::method::{ChannelId, ConnectionId, Reply, Request};
-use wq_consumer::core::{Counts, Input};
+use wq_consumer::core::{Counts, Input, QueueKind};
 use wq_queue::task::Task;
 use wq_slots::DeliveredTask;
 
@@ -87,10 +88,11 @@ impl Consuming {
         [ready, consumers]: [u64; 2],
     ) -> Option<Input> {
         let consumer = self.consumer.as_mut()?;
-        if consumer.channel == channel && matches!(consumer.step, Step::Declaring(_)) {
+        if consumer.channel == channel && consumer.step == Step::Declaring {
             consumer.step = Step::Running;
             return Some(Input::Opened {
                 allows_prefetching: true,
+                kind: QueueKind::Other,
                 requeue_is_free: false,
             });
         }
@@ -140,25 +142,20 @@ impl Consuming {
             .filter(|found| found.channel == channel);
         let step = consumer.map(|consumer| consumer.step.clone());
         let is_missing = code == 404 && text.contains("no queue");
-        if step == Some(Step::Starting) && is_missing {
-            // The queue was deleted just after it was declared.
-            self.declare(world, wire, None);
+        if matches!(step, Some(Step::Declaring | Step::Starting)) && is_missing {
+            // The queue was deleted just after it was found or declared.
+            self.create_queue(world, wire);
             return None;
         }
-        if let Some(Step::Declaring(found)) = step {
-            let differs = Mismatch::parse(&text).filter(|_| self.work.queue_type.is_none());
-            match (differs, found) {
-                (Some(differs), None) if differs.argument == "x-queue-type" => {
-                    self.declare(world, wire, Some(differs.current));
-                    return None;
-                }
-                (Some(differs), Some(_)) if differs.argument.starts_with("x-") => {
-                    self.declare(world, wire, Some(String::new()));
-                    return None;
-                }
-                _ => {}
-            }
+
+        // The real worker finds out an existing queue's arguments. Here it is enough to use the queue as it is.
+        let has_other_arguments =
+            Mismatch::parse(&text).is_some_and(|it| it.argument.starts_with("x-"));
+        if step == Some(Step::Declaring) && has_other_arguments && self.work.queue_type.is_none() {
+            self.declare(world, wire, DeclareKind::Passive);
+            return None;
         }
+
         // Any other channel error makes the worker reconnect.
         self.end(world, InFlight::All);
         self.lost(None);

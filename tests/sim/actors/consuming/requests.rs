@@ -1,6 +1,6 @@
 //! A worker's requests to the broker: consume, cancel and count.
 
-use super::super::side::{RPC_TIMEOUT, declare_kind, typed};
+use super::super::side::{RPC_TIMEOUT, declare_kind};
 use super::{Consumer, Consuming, Step};
 use crate::world::World;
 use std::collections::VecDeque;
@@ -28,22 +28,27 @@ impl Consuming {
         self.consumer = Some(Consumer {
             channel: 0,
             tag: self.consumer.as_ref().map_or(0, |consumer| consumer.tag),
-            step: Step::Declaring(None),
+            step: Step::Declaring,
             deadline: world.now + RPC_TIMEOUT,
         });
-        self.declare(world, wire, None);
+        self.create_queue(world, wire);
     }
 
-    pub(super) fn declare(&mut self, world: &mut World, wire: ConnectionId, found: Option<String>) {
+    pub(super) fn create_queue(&mut self, world: &mut World, wire: ConnectionId) {
+        let arguments = self.work.creation_arguments(world.broker_version());
+        self.declare(world, wire, declare_kind(&arguments));
+    }
+
+    pub(super) fn declare(
+        &mut self,
+        world: &mut World,
+        wire: ConnectionId,
+        declare_kind: DeclareKind,
+    ) {
         let channel = self.channels.next();
-        let declare_kind = match found.as_deref() {
-            Some("") => DeclareKind::Passive,
-            Some(found) => DeclareKind::Durable(typed(Some(found))),
-            None => declare_kind(&self.work.creation_arguments(world.broker_version())),
-        };
         if let Some(consumer) = &mut self.consumer {
             consumer.channel = channel;
-            consumer.step = Step::Declaring(found);
+            consumer.step = Step::Declaring;
         }
         let declaration = Declaration {
             queue: self.queue.clone(),

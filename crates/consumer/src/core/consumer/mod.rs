@@ -15,7 +15,7 @@ pub(super) use state::{Consumer, Phase};
 use super::long_tasks::LongTasks;
 use super::prefetch::Estimator;
 use super::tasks::{POSTPONED, STARTABLE, Stage, WAITING};
-use super::{Ack, ConsumeOn, Event, PrefetchMode, Worker, WorkerAction};
+use super::{Ack, ConsumeOn, Event, PrefetchMode, QueueKind, Worker, WorkerAction};
 use std::num::NonZeroU16;
 use std::time::Duration;
 use strum::VariantArray as _;
@@ -52,8 +52,14 @@ impl Worker {
         (self.capacity().saturating_sub(self.settings.slots) / 2).clamp(1, MAX_BATCH)
     }
 
-    pub(super) fn on_opened(&mut self, allows_prefetching: bool, requeue_is_free: bool) {
+    pub(super) fn on_opened(
+        &mut self,
+        allows_prefetching: bool,
+        requeue_is_free: bool,
+        kind: QueueKind,
+    ) {
         self.consumer.requeue_is_free = requeue_is_free;
+        self.consumer.queue_kind = kind;
         self.exit
             .on_opened(self.settings.loss_detection_time, requeue_is_free, self.now);
 

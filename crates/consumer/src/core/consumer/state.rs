@@ -1,6 +1,6 @@
 //! The state of the worker's consumers on the broker: their phase, prefetch count and unacknowledged deliveries.
 
-use crate::core::ConsumeOn;
+use crate::core::{ConsumeOn, QueueKind};
 use wq_amqp::AckToken;
 
 /// The maximum number of stalled tasks that the worker may hold in addition to its prefetch count. A task is stalled if
@@ -41,6 +41,7 @@ pub(crate) struct Consumer {
     /// consumer.
     pub(super) deliveries: Vec<Deliveries>,
     pub(super) requeue_is_free: bool,
+    pub(super) queue_kind: QueueKind,
     /// Whether a request to count the tasks in the queue (`WorkerAction::Count`) still awaits its reply.
     pub(super) is_counting: bool,
 }
@@ -53,6 +54,10 @@ impl Consumer {
     /// Whether a requeued task keeps its position and does not count as redelivered.
     pub(crate) fn requeue_is_free(&self) -> bool {
         self.requeue_is_free
+    }
+
+    pub(crate) fn queue_kind(&self) -> QueueKind {
+        self.queue_kind
     }
 
     pub(crate) fn request_resize(&mut self) {

@@ -27,6 +27,7 @@ fn lose_delivery(script: &mut Script, lost: &Task) {
     script.on(Input::Connected);
     script.on(Input::Opened {
         allows_prefetching: true,
+        kind: QueueKind::Other,
         requeue_is_free: true,
     });
     script.on(Input::Consuming);

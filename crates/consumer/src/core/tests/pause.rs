@@ -49,6 +49,7 @@ fn prefetched_tasks_are_nacked_if_requeue_is_free() {
     let mut script = with_three_tasks();
     script.on(Input::Opened {
         allows_prefetching: true,
+        kind: QueueKind::Other,
         requeue_is_free: true,
     });
     script.on(busy());

@@ -48,6 +48,24 @@ fn a_running_task_is_replaced_by_a_copy_before_lost_connections_use_up_its_deliv
 }
 
 #[test]
+fn without_a_limit_on_redeliveries_a_task_is_still_copied_before_its_queue_discards_it() {
+    let mut script = Script::new(Settings {
+        max_redeliveries: 0,
+        ..settings()
+    });
+    let task = task("x");
+    let properties = task.properties.clone();
+    let counted = task.with(properties.with_header(DELIVERY_COUNT, "10".to_owned()));
+
+    let steps = script.redeliver(&counted);
+    assert!(
+        steps.iter().any(|step| step.starts_with("publish")),
+        "{steps:?}"
+    );
+    assert_eq!(script.confirmed(1), ["ack 1"]);
+}
+
+#[test]
 fn a_task_finished_while_disconnected_does_not_run_again() {
     let mut script = Script::new(settings());
     let task = task("x");

@@ -358,6 +358,7 @@ fn an_interrupted_task_is_nacked_if_requeue_is_free() {
         if is_free {
             script.on(Input::Opened {
                 allows_prefetching: true,
+                kind: QueueKind::Other,
                 requeue_is_free: true,
             });
         }
