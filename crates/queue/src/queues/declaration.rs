@@ -1,8 +1,7 @@
 //! How `new_task` and `worker` declare the work queue.
 
-use super::defaults::DefaultType;
 use super::existing;
-use super::queue_type::QueueType;
+use super::queue_type::{DefaultType, QueueType};
 use super::request::{DeclareMode, Requester, Stop, Thoroughness, is_new, mismatch, try_declare};
 use super::work_queue::{Declare, KnownQueue, WorkQueue};
 use wq_amqp::{BrokerVersion, Channel, Connection};

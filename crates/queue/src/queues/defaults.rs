@@ -2,7 +2,7 @@
 
 use super::existing::{CONSUMER_TIMEOUT, DELIVERY_LIMIT_ARGUMENT, TYPE};
 use super::name::DEFAULT_QUEUE;
-use super::queue_type::{DELIVERY_LIMIT, QueueType};
+use super::queue_type::{DELIVERY_LIMIT, DefaultType, QueueType};
 use super::work_queue::{KnownQueue, WorkQueue};
 use std::ops::Range;
 use std::time::Duration;
@@ -17,15 +17,6 @@ const WITH_TIMEOUT_PER_QUEUE: Range<BrokerVersion> = (3, 12)..(4, 3);
 
 /// An `x-consumer-timeout` of one year, which in effect disables the acknowledgement timeout.
 pub(super) const LONGEST_TASK: Duration = Duration::from_hours(365 * 24);
-
-/// The type of a work queue that is created without `--queue-type` and `--max-priority`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DefaultType {
-    /// A quorum queue, if this broker's classic queues can lose confirmed tasks in a power cut.
-    Safe,
-    /// The vhost's default type, which is usually classic. That suits a job, whose ledger notices lost tasks.
-    OfVhost,
-}
 
 impl WorkQueue {
     /// Returns the arguments with which a missing queue is created on a broker of this `version`.

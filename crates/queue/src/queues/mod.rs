@@ -25,7 +25,6 @@ mod work_queue;
 pub use auxiliary::{Auxiliary, Lifetime, ObjectType, Permission, RATE_TOKENS};
 pub use bounds::{Bounds, Overflow};
 pub use cancelled::{Cancellation, Cancelled};
-pub use defaults::DefaultType;
 pub use destination::Destination;
 pub use durability::{NEW_QUEUE_SYNC_TIME, make_durable, may_lose_new_queue};
 pub use effects::{END_OF_WAIT, describe_wait_for_owner};
@@ -33,7 +32,7 @@ pub use index::{GUESSED_DELAYS, Index, IndexWriter, OptionalQueue};
 pub use lock::lock;
 pub use majority::{describe_missing_leader, inspect_work_queue, verify_zeros};
 pub use name::{DEFAULT_QUEUE, QueueName};
-pub use queue_type::QueueType;
+pub use queue_type::{DefaultType, QueueType};
 pub use request::{
     DeclareMode, DeclareRequest, Requester, Stop, Thoroughness, inspect, inspect_all,
     inspect_briefly,

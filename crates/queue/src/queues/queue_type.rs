@@ -16,6 +16,15 @@ pub enum QueueType {
     Quorum,
 }
 
+/// The type of a work queue that is created without `--queue-type` and `--max-priority`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DefaultType {
+    /// A quorum queue, if this broker's classic queues can lose confirmed tasks in a power cut.
+    Safe,
+    /// The vhost's default type, which is usually classic. That suits a job, whose ledger notices lost tasks.
+    OfVhost,
+}
+
 impl QueueType {
     pub(super) fn name(self) -> &'static str {
         match self {

@@ -1,8 +1,7 @@
 //! The work queue's settings, and what is known about the queue on the broker.
 
-use super::defaults::DefaultType;
 use super::name::QueueName;
-use super::queue_type::QueueType;
+use super::queue_type::{DefaultType, QueueType};
 use wq_amqp::{BrokerVersion, QueueArguments};
 
 /// Whether queues are declared (`--no-declare`).
