@@ -323,8 +323,8 @@ impl Subscription<'_, '_> {
         self.owner.has_queue()
     }
 
-    /// Waits until a deletion that may have cancelled the consumer is complete. A declaration that met the end of the
-    /// deletion would create the queue.
+    /// Waits until a deletion that may have cancelled the consumer is complete. Until then, the queue seems to
+    /// exist, and a declaration that met the end of the deletion would create it in its owner's place.
     pub(crate) fn await_deletion(&mut self) -> Result<(), Fault> {
         if self.owner.is_quorum() && self.has_queue()? {
             thread::sleep(DELETION_TIME);

@@ -307,9 +307,7 @@ impl EventLoop<'_> {
             ConsumerEvent::Timeout => self.input(Input::Time),
             ConsumerEvent::Ended(fault) => return Err(fault),
             ConsumerEvent::Cancelled => {
-                if self.queue_has_other_owner() {
-                    subscription.await_deletion()?;
-                }
+                subscription.await_deletion()?;
                 let reason = subscription.explain_cancellation()?;
                 self.input(Input::ConsumerCancelled(reason));
             }
