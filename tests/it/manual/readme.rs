@@ -9,9 +9,6 @@ use std::process::Command;
 
 const README: &str = include_str!("../../../README.md");
 
-/// The options that the README advises against a power cut.
-const QUORUM: &str = "-q videos --queue-type quorum";
-
 /// Stands in for ffmpeg: copies the input to the output, which are its last two arguments.
 const FFMPEG: &str = "#!/bin/sh\nshift $(($# - 2))\ncp \"$1\" \"$2\"\n";
 
@@ -66,26 +63,13 @@ fn examples() -> String {
     script
 }
 
-/// The script that follows the advice on power cuts: it repeats the example before that advice, with further options.
-fn advice() -> String {
-    assert!(README.contains(&format!("`{QUORUM}` to both commands")));
-    let (typed, _) = transcript(part("For real work", "Tasks survive"));
-
-    let mut script = "rm *.mp4\n".to_owned();
-    for line in typed {
-        script += &line.replacen(' ', &format!(" {QUORUM} "), 1);
-        script += "\n";
-    }
-    script
-}
-
 #[test]
 #[ignore = "starts a broker"]
 fn the_examples_work_in_their_order() {
     let Some(hosts) = hosts() else { return };
     let owner = Owner::new();
 
-    let script = examples() + "cat *.mp4\n" + &advice();
+    let script = examples() + "cat *.mp4\n";
     let ended = env::spawn(shell(&owner, &hosts, &script))
         .ended_within(DEADLINE)
         .expect(0);

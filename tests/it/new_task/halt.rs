@@ -60,8 +60,9 @@ fn now_waits_for_no_result() {
     let (_, name) = ended.stderr.split_once(" --collect ").unwrap();
     let name = name.lines().next().unwrap();
     env::new_task(broker, &admin.queue, &["--collect", name])
-        .expect(0)
-        .says("collected 3: done 3, failed 0");
+        .expect(1)
+        .says("collected 3: done 3, failed 0")
+        .says("include 1 failed task");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::{User, address, assert_silent, encoded, password};
 use crate::env::fake::{Step, fake_broker};
-use crate::env::{self, Admin, Kind, command, spawn};
+use crate::env::{self, command, spawn};
 
 #[test]
 #[ignore = "needs a name server"]
@@ -29,8 +29,17 @@ fn refused_access() {
     let broker = env::shared();
     let user = User::new(broker);
     let at = address(broker);
-    let other = Admin::with_queue(broker, "secret", Kind::Full(3));
-    user.expect_failure(&at, &["-q", &other.queue, "--queue-type=quorum"], 73);
+
+    // Only the tutorial's queue needs neither a message nor a command.
+    let vhost = env::unique("secret");
+    broker.add_limited_vhost(&vhost, &user.name, 100);
+    let in_vhost = format!("{at}/{vhost}");
+    let mut create = user.commands(&in_vhost).remove(0);
+    create.arg("--queue-type=classic");
+    env::spawn(create).ended().expect(0);
+    user.expect_failure(&in_vhost, &["--queue-type=quorum"], 73);
+    broker.delete_vhost(&vhost);
+
     user.expect_failure(&format!("{at}/no-such-vhost"), &[], 77);
     broker.ctl(&["set_permissions", &user.name, "", "", ""]);
     user.expect_failure(&at, &[], 77);

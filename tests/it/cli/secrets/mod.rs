@@ -66,7 +66,6 @@ impl User {
                     "AMQP_URL" => command.env("AMQP_URL", &with),
                     _ => command.args(["-u", &without, "--password-file", file]),
                 };
-                command.arg(if name == "worker" { "--dot=1s" } else { "task" });
                 commands.push(command);
             }
         }
