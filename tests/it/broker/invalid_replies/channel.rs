@@ -244,21 +244,25 @@ fn reconnects_if_the_connection_breaks_during_a_consumer_cancel() {
             peer.send(&frame(BODY, 1, b"x"))?;
         }
         peer.reply(1, [60, 30], b"\x03tag\x01")?;
-        // The worker checks whether the queue still exists.
-        loop {
+
+        // The worker checks twice whether a quorum queue still exists, since a deletion takes time.
+        let mut checks = 0;
+        while checks < 2 {
             let (_, channel, payload) = peer.frame()?;
             match payload.get(..4) {
                 Some([0, 20, 0, 10]) => peer.reply(channel, [20, 11], &[0; 4])?,
+                Some([0, 20, 0, 40]) => peer.reply(channel, [20, 41], &[])?,
                 // Report that no tasks were cancelled.
                 Some([0, 40, 0, 10]) => peer.reply(channel, [40, 11], &[])?,
                 // On a slow machine, the declaration of a control queue comes first.
                 Some([0, 50, 0, 10]) if payload[6..].starts_with(b"\x0atask_queue") => {
                     peer.reply(channel, [50, 11], &[b"\x01q", &[0; 8][..]].concat())?;
-                    return peer.hang_up();
+                    checks += 1;
                 }
                 _ => {}
             }
         }
+        peer.hang_up()
     }
     let url = fake_broker(Step::Consuming, cancel_and_hang_up);
     let mut worker = command("worker");
