@@ -62,24 +62,29 @@ impl Running {
 
     /// Waits for an event of this name, skipping others.
     pub fn event(&mut self, name: &str) -> Value {
-        self.event_where(name, |_| true)
+        self.any_event(&[name])
+    }
+
+    /// Waits for an event of one of these names, skipping others.
+    pub fn any_event(&mut self, names: &[&str]) -> Value {
+        self.event_where(names, |_| true)
     }
 
     /// Waits for an event about a body.
     pub fn event_of(&mut self, name: &str, body: &str) -> Value {
-        self.event_where(name, |event| event["body"] == body)
+        self.event_where(&[name], |event| event["body"] == body)
     }
 
     /// Uses one overall deadline, so that a stream of other events cannot extend the wait.
-    fn event_where(&mut self, name: &str, matches: impl Fn(&Value) -> bool) -> Value {
+    fn event_where(&mut self, names: &[&str], matches: impl Fn(&Value) -> bool) -> Value {
         let deadline = Instant::now() + DEADLINE;
         loop {
             let event = match self.stdout.next_by(deadline) {
                 Ok(line) => serde_json::from_str::<Value>(&line)
                     .unwrap_or_else(|error| self.fail(&format!("{line}: {error}"))),
-                Err(why) => self.fail(&format!("no event {name}: {why:?}")),
+                Err(why) => self.fail(&format!("no event {names:?}: {why:?}")),
             };
-            if event["event"] == name && matches(&event) {
+            if names.iter().any(|name| event["event"] == *name) && matches(&event) {
                 return event;
             }
         }
