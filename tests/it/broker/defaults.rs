@@ -1,6 +1,6 @@
 //! A queue that the commands create keeps its tasks, and an existing queue stays as it is.
 
-use crate::env::{self, Admin, Broker, Ended, Kind, Shell, Version, report_skipped};
+use crate::env::{self, Admin, Broker, Ended, Kind, Proxy, Shell, Version, report_skipped};
 use amiquip::{AmqpValue, FieldTable};
 
 const FIRST_WITH_QUORUM_DEFAULT: Version = Version(4, 0, 0);
@@ -50,6 +50,20 @@ fn a_new_queue_its_dead_letters_and_its_results_have_the_safe_type() {
     env::new_task(broker, queue, &["--max-priority", "5", "c"])
         .expect(73)
         .says("priority");
+}
+
+#[test]
+#[ignore = "real time"]
+fn an_empty_list_waits_until_its_queue_is_created() {
+    let broker = env::shared();
+    let admin = Admin::new(broker, "empty-list");
+    let proxy = Proxy::sluggish(&broker.url);
+
+    let mut sender = env::on("new_task", &proxy.url, &admin.queue);
+    sender.args(["--file", "/dev/null"]);
+    env::spawn(sender).ended().expect(0);
+
+    assert_ne!(broker.queue_info(&admin.queue, "type"), "not_found");
 }
 
 #[test]

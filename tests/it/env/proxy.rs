@@ -52,6 +52,11 @@ impl Proxy {
         Self::with_pause(broker_url, Duration::from_millis(50))
     }
 
+    /// Starts a proxy through which each request takes 0.7 s.
+    pub fn sluggish(broker_url: &str) -> Self {
+        Self::with_pause(broker_url, Duration::from_millis(700))
+    }
+
     fn with_pause(broker_url: &str, pause: Duration) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (scheme, _) = broker_url.split_once("://").unwrap();

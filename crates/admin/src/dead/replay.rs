@@ -353,7 +353,7 @@ impl MessageSource for Replay<'_> {
     }
 
     fn is_done(&self, core: &mut Core<Replayed>) -> bool {
-        self.unsent.is_none() && core.is_idle()
+        self.unsent.is_none() && core.is_idle() && !core.is_declaring()
     }
 }
 

@@ -49,7 +49,7 @@ use connection::ConnectionState;
 use entry::Entry;
 use in_flight::InFlight;
 use limits::Limits;
-use route::Routes;
+use route::{Route, Routes};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
@@ -158,6 +158,12 @@ impl<P: Content> Core<P> {
     /// Whether the final outcome of every message has been returned to the caller.
     pub fn is_idle(&mut self) -> bool {
         self.outbox.is_empty() && self.routes.count_waiting() == 0 && self.in_flight.all_withdrawn()
+    }
+
+    /// Whether a request to declare a queue awaits its reply. Closing the connection now could leave a new queue
+    /// uncreated.
+    pub fn is_declaring(&self) -> bool {
+        self.routes.list.iter().any(Route::is_requested)
     }
 
     /// Returns the number of messages that are waiting to be published or to be confirmed.
