@@ -38,6 +38,18 @@ fn a_dead_letter_fails_only_a_worker_that_ends_by_itself() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn a_dead_letter_that_the_broker_does_not_accept_fails_a_worker_that_ends_by_itself() {
+    let admin = queue_with(Kind::Plain, &["bad"]);
+    let dead = queue_with(Kind::Full(1), &["older"]);
+
+    let options = format!("--max-tasks 1 --dead-letter-queue {}", dead.queue);
+    let ended = worker(&admin, &options).ended();
+    ended.expect(75).says("1 task will run again");
+    admin.wait_for_ready(1);
+}
+
+#[test]
 fn older_dead_letters_count_only_with_fail() {
     let admin = queue_with(Kind::Plain, &["good"]);
     worker(&admin, "--exit-when-empty --fail").ended().expect(0);

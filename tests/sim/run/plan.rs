@@ -39,7 +39,7 @@ impl Run {
             // The worker reported its unsettled tasks, which the broker redelivers.
             ProcessState::Ended("failed", Some(fault))
                 if fault.contains("could not be acknowledged")
-                    || fault.contains("could not be scheduled") => {}
+                    || fault.contains("has not accepted the retry") => {}
             // The worker left its tasks in the queue, for a host on which they can succeed.
             ProcessState::Ended("failed", Some(fault))
                 if fault.contains("no task has succeeded on this host") => {}

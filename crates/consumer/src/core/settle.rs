@@ -186,6 +186,8 @@ impl Worker {
         if held.settlement.disposition == Disposition::Done {
             self.tally.requeued_done += 1;
         }
+
+        self.on_unaccepted_outcome(&held);
         self.requeue(held);
     }
 
@@ -336,6 +338,7 @@ impl Worker {
     fn leave_to_broker(&mut self, held: &Held) {
         let text = "failed, but the connection was lost; the broker will deliver it again";
         self.warn_about(held, text);
+        self.on_unaccepted_outcome(held);
     }
 
     pub(super) fn send_results(&mut self) {

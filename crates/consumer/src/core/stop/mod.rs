@@ -4,7 +4,7 @@
 mod escalation;
 
 use super::consumer::Phase;
-use super::tasks::{Held, POSTPONED, SETTLING, Stage, WAITING};
+use super::tasks::{Held, SETTLING, Stage, WAITING};
 use super::{Ack, Disposition, Event, Exit, StopReason, Worker, WorkerAction};
 use escalation::Escalation;
 use std::time::{Duration, Instant};
@@ -38,6 +38,9 @@ pub(super) struct Stop {
     has_lost_output: bool,
     /// Whether a task was requeued during the shutdown.
     has_requeued: bool,
+    /// The number of tasks that the worker leaves in the queue, because the broker has not accepted the retry, dead
+    /// letter or result.
+    unaccepted_outcomes: u64,
     signals: u32,
     escalation: Escalation,
     escalates_at: Option<Instant>,
@@ -119,15 +122,6 @@ impl Worker {
             return;
         }
         self.stop.reason = Some(reason);
-
-        if reason == StopReason::Empty && self.tasks.has(POSTPONED) {
-            let tasks = counted(self.tasks.count(POSTPONED) as u64, "failed task");
-            let text = format!(
-                "{tasks} could not be scheduled for a retry or kept as dead letters, and stayed in the work queue"
-            );
-            self.stop.fault = Some(Fault::new(Kind::NotAccepted, text));
-        }
-
         self.stop.starts_until = self.start_window(reason).map(|window| self.now + window);
 
         if !self.stop.is_forced() {
@@ -335,8 +329,19 @@ impl Worker {
 
     /// Requeues the tasks that have not started, in order.
     fn requeue_waiting(&mut self) {
+        self.stop.unaccepted_outcomes += self.tasks.count(&[Stage::Stuck]) as u64;
+
         for held in self.tasks.take_all(WAITING) {
             self.requeue(held);
+        }
+    }
+
+    /// Records that a task returns to the queue because the broker has not accepted a message about it. A worker that
+    /// goes on can make up for that, but a worker that is ending cannot.
+    pub(super) fn on_unaccepted_outcome(&mut self, held: &Held) {
+        let is_ending = self.is_stopping() || self.budget.is_spent();
+        if is_ending && held.settlement.disposition.ends_attempt() {
+            self.stop.unaccepted_outcomes += 1;
         }
     }
 
@@ -376,7 +381,7 @@ impl Worker {
         if self.settings.ack == Ack::Auto {
             self.report_lost_tasks();
         }
-        if self.tasks.has(SETTLING) && self.is_connected() && !is_forced {
+        if self.tasks.has(SETTLING) && self.is_connected() && !is_forced && !self.ends_by_itself() {
             let text = "the broker does not accept retries and dead letters";
             self.warn(format!("{text}; the failed tasks are requeued"));
         }
@@ -385,13 +390,14 @@ impl Worker {
             if held.settlement.disposition == Disposition::Done {
                 self.tally.requeued_done += 1;
             }
+            self.on_unaccepted_outcome(&held);
             self.act(WorkerAction::Withdraw(held.settlement.number));
             self.nack(held.token);
         }
         self.requeue_waiting();
 
         self.stop.has_exited = true;
-        let fault = self.take_exit_fault();
+        let fault = self.take_exit_fault().or_else(|| self.unaccepted_fault());
 
         let reason = if fault.is_some() {
             StopReason::Failed
@@ -406,6 +412,22 @@ impl Worker {
             requeued_done: self.tally.requeued_done,
             leaves_tasks: self.stop.has_requeued || self.exit.awaits_retry(self.now),
         }));
+    }
+
+    fn ends_by_itself(&self) -> bool {
+        self.stop.reason.is_some_and(StopReason::is_voluntary) && !self.stop.is_forced()
+    }
+
+    /// Returns the fault of a worker that ends by itself, and leaves tasks whose outcomes the broker has not accepted.
+    fn unaccepted_fault(&self) -> Option<Fault> {
+        if !self.ends_by_itself() || self.stop.unaccepted_outcomes == 0 {
+            return None;
+        }
+
+        let tasks = counted(self.stop.unaccepted_outcomes, "task");
+        let cause = "the broker has not accepted the retry, dead letter or result";
+        let text = format!("{tasks} will run again, because {cause}");
+        Some(Fault::new(Kind::NotAccepted, text))
     }
 
     /// Returns the fault to exit with. Tasks that could not be acknowledged are one, unless the stop was forced.

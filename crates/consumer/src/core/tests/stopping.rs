@@ -342,12 +342,7 @@ fn a_task_that_cannot_be_moved_is_not_counted_as_done() {
             Some(_) => script.on(Input::ConsumerStopped),
         };
     }
-    let end = actions.pop().unwrap();
-    assert!(
-        end.starts_with("end failed: 1 failed task could not be scheduled"),
-        "{end}"
-    );
-    assert_eq!(actions, ["returned x", "return 1"]);
+    assert_eq!(actions, ["returned x", "return 1", OUTCOME_NOT_ACCEPTED]);
 }
 
 /// A requeued task keeps its position, whereas a copy goes to the tail of the queue.
@@ -388,4 +383,50 @@ fn a_draining_worker_sets_no_timer_to_restart_a_held_task() {
     }
     let end = ["returned x", "return 1", "end signal"];
     assert_eq!(script.on(Input::ConsumerStopped), end);
+}
+
+#[test]
+fn a_worker_that_ends_by_itself_fails_if_the_broker_does_not_accept_its_last_dead_letter() {
+    let silence: fn(&mut Script) -> Vec<String> = |script| {
+        let mut actions = Vec::new();
+        while actions.is_empty() {
+            actions = script.wait_for_timer().1;
+        }
+        actions
+    };
+    let refusal = |script: &mut Script| script.refused(1, body_too_large());
+    let no_decision = |script: &mut Script| {
+        let fault = Fault::new(Kind::Lost, "blocked");
+        script.publish_outcome(1, PublishOutcome::Undecided(fault))
+    };
+
+    for reaction in [silence, refusal, no_decision] {
+        let mut script = with_one_task_to_run();
+        script.finish(0, 1);
+        script.on(Input::ConsumerStopped);
+
+        let actions = reaction(&mut script);
+        assert!(actions.contains(&"return 1".to_owned()), "{actions:?}");
+        assert_eq!(actions.last().unwrap(), OUTCOME_NOT_ACCEPTED);
+    }
+}
+
+#[test]
+fn a_worker_that_ends_by_itself_fails_if_its_last_task_fails_without_a_connection() {
+    let mut script = with_one_task_to_run();
+    script.disconnect();
+    assert_eq!(script.finish(0, 1).last().unwrap(), OUTCOME_NOT_ACCEPTED);
+}
+
+const OUTCOME_NOT_ACCEPTED: &str = "end failed: 1 task will run again, because the broker has not accepted the retry, dead letter or result";
+
+/// A worker with `--max-tasks 1` that is running its task, and makes a dead letter if the task fails.
+fn with_one_task_to_run() -> Script {
+    let mut settings = settings();
+    settings.policy.on_failure = OnFailure::DeadLetter;
+    settings.exit.max_tasks = std::num::NonZeroU64::new(1);
+
+    let mut script = Script::new(settings);
+    script.deliver(&task("x"));
+    script
 }
