@@ -37,7 +37,8 @@ impl Instance {
         let name = unique("node").replace("it-", "test-");
         let stop = Cleanup::new(broker_script(Some(&name)).arg("stop"));
 
-        let output = output_of(broker_script(Some(&name)).arg("start").args(options));
+        let mut start = broker_script(Some(&name));
+        let output = output_of(start.args(["start", "--in-memory"]).args(options));
         if !output.status.success() {
             return Err(describe(&output));
         }
