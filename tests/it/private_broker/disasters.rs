@@ -72,9 +72,9 @@ fn after_a_power_cut_only_inputs_whose_results_are_on_the_disk_count_as_done() {
         "job & await 40 out; sync out state/*/broker/*/jobs/*/ledger",
     );
 
-    // This run gets a checkpoint, which covers every input that can run.
-    let checkpoint =
-        r#"until sed -n 3p $ledger | grep -q "0$(wc -c < $ledger)$"; do sleep 0.1; done"#;
+    // This run gets a checkpoint, which covers every input that can run. A checkpoint is visible before it is synced.
+    let checkpoint = r#"until sed -n 3p $ledger | grep -q "0$(wc -c < $ledger)$"; do sleep 0.1; done
+        sync $ledger"#;
     let second = boot(
         &owner,
         &format!(

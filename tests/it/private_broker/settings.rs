@@ -55,7 +55,8 @@ fn each_setting_takes_effect() {
     assert_eq!(owner.eval(&preload), "{true,ok}");
 
     owner.worker("broker stop").expect(0);
-    owner.worker("broker --idle-stop 1s").expect(0);
+    // On a slow disk, the end of the start takes seconds, and counts as idle time.
+    owner.worker("broker --idle-stop 10s").expect(0);
     owner.worker("jobs").expect(0);
     env::wait_for("the idle stop", || {
         (!owner.worker("broker status").status.success()).then_some(())
