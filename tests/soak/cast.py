@@ -212,6 +212,8 @@ class Worker(threading.Thread):
             allowed = [*allowed, 73, 75]  # 73: no sender has created the queue yet
         if "--exit-when-empty" in process.args and "was known to be empty" in output:
             allowed = [*allowed, 75]
+        if ENDINGS.intersection(process.args) and "has not accepted the retry" in output:
+            allowed = [*allowed, 75]
         if ENDINGS.intersection(process.args) and '"event":"dead_lettered"' in output:
             allowed = [*allowed, 1]
         was_starting = code == -signal.SIGTERM and "stop" in told and not output
