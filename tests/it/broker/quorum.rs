@@ -130,7 +130,8 @@ fn both_commands_name_the_way_out_of_a_queue_without_a_leader() {
     let mut worker = env::spawn(command);
     let sent = env::new_task(broker, queue, &["--confirm-timeout", "2s", "x"]);
     sent.expect(75).says(&way_out);
-    worker.message(&way_out);
+    // The worker's requests take up to a minute to time out.
+    worker.message_within(&way_out, 3 * env::DEADLINE);
     worker.kill();
 
     let mut delete = env::on("worker", &broker.url, queue);

@@ -125,14 +125,23 @@ pub fn wait_for<T>(what: &str, mut check: impl FnMut() -> Option<T>) -> T {
 }
 
 /// Polls until `check` succeeds. On timeout, the failure shows its last error.
-pub fn wait_until<T, E: Display>(what: &str, mut check: impl FnMut() -> Result<T, E>) -> T {
-    let deadline = Instant::now() + DEADLINE;
+pub fn wait_until<T, E: Display>(what: &str, check: impl FnMut() -> Result<T, E>) -> T {
+    wait_within(DEADLINE, what, check)
+}
+
+/// Like [`wait_until`], for a state that comes only after a long timeout.
+pub fn wait_within<T, E: Display>(
+    limit: Duration,
+    what: &str,
+    mut check: impl FnMut() -> Result<T, E>,
+) -> T {
+    let deadline = Instant::now() + limit;
     loop {
         match check() {
             Ok(found) => return found,
             Err(found) => assert!(
                 Instant::now() < deadline,
-                "timed out after {DEADLINE:?} waiting for {what}; found {found}"
+                "timed out after {limit:?} waiting for {what}; found {found}"
             ),
         }
         thread::sleep(Duration::from_millis(10));

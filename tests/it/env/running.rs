@@ -50,7 +50,12 @@ impl Running {
 
     /// Waits for a line on stderr that holds `text`, and returns it.
     pub fn message(&mut self, text: &str) -> String {
-        let deadline = Instant::now() + DEADLINE;
+        self.message_within(text, DEADLINE)
+    }
+
+    /// Like [`Self::message`], for a message that comes only after a long timeout.
+    pub fn message_within(&mut self, text: &str, limit: Duration) -> String {
+        let deadline = Instant::now() + limit;
         loop {
             match self.stderr.next_by(deadline) {
                 Ok(line) if line.contains(text) => return line,

@@ -155,9 +155,18 @@ impl User {
 
     /// Runs a line of bash, in which `worker` is the one under test.
     pub fn bash(&self, line: &str) -> Ended {
+        self.start_bash(line).ended()
+    }
+
+    /// Like [`Self::bash`], for a script with dozens of calls.
+    pub fn long_bash(&self, script: &str) -> Ended {
+        self.start_bash(script).ended_within(3 * env::DEADLINE)
+    }
+
+    fn start_bash(&self, line: &str) -> Running {
         let worker = self.command("");
         let script = format!(r#"worker() {{ "$0" "$@"; }}; {line}"#);
-        env::spawn(self.wrapped(&["bash", "-c", &script], &worker)).ended()
+        env::spawn(self.wrapped(&["bash", "-c", &script], &worker))
     }
 
     /// `worker run` with [`SCRIPT`], which `inputs` follow.

@@ -49,7 +49,7 @@ run --resume "$NAME"
 fn no_message_in_a_log_repeats_the_command() {
     let user = User::new();
     let name = crate::env::unique("night");
-    let mut ended = user.bash(&format!("NAME={name}; {CALLS}"));
+    let mut ended = user.long_bash(&format!("NAME={name}; {CALLS}"));
     assert!(!ended.stderr.contains("SECRET"), "{ended}");
 
     for message in [

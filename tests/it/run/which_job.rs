@@ -6,7 +6,7 @@ impl User {
     fn cron(&self, script: &str) -> Ended {
         let functions =
             "call() { worker run --quiet -k --resume \"$@\"; }; pause() { sleep 0.02; }";
-        self.bash(&format!("set -e; {functions}; {script}"))
+        self.long_bash(&format!("set -e; {functions}; {script}"))
             .expect(0)
     }
 

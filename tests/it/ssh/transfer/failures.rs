@@ -44,7 +44,7 @@ fn survive(disaster: impl Fn(&Fleet, Running) -> Running) {
     assert!(!output.exists());
     link.to_user.release();
 
-    run.ended().expect(0).says("1 done");
+    run.ended_within(2 * env::DEADLINE).expect(0).says("1 done");
     fleet.sh("cmp ../original input; cmp ../original out/copy-of-input");
     assert_eq!(fleet.listing(""), "input out out/copy-of-input");
     fleet.hosts.wait_until_idle("a", None);

@@ -83,7 +83,10 @@ impl Direction {
     }
 
     pub fn wait_until_stalled(&self) {
-        env::wait_for("the link to stall", || self.is_stalled().then_some(()));
+        // A call first waits up to 45 s for the hosts of a killed run.
+        env::wait_within(2 * env::DEADLINE, "the link to stall", || {
+            self.is_stalled().then_some(()).ok_or("no stall")
+        });
     }
 
     pub fn release(&self) {
