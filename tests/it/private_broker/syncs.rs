@@ -60,8 +60,9 @@ fn a_sync_that_the_disk_has_failed_is_reported_although_later_rounds_succeed() {
         return env::report_skipped(env::shared().version(), why);
     }
 
+    // The broker waits for strace at each system call. In a session of its own, strace does not wait behind the other tests.
     let ended = run(r"touch broken
-        strace -f --seccomp-bpf -o trace -P $PWD/broken -e trace=fsync -e inject=fsync:error=EIO worker broker > url &
+        setsid strace -f --seccomp-bpf -o trace -P $PWD/broken -e trace=fsync -e inject=fsync:error=EIO worker broker > url &
         until [ -s url ]; do sleep 0.05; done
         link broken broken; health
         unlink broken; health
