@@ -17,10 +17,11 @@ fn the_recipe_binds_a_queue_and_chooses_the_work_by_key() {
         .skip(1)
         .map(|rest| rest.split("```").next().unwrap().trim());
 
-    // The broker's programs may run in a chroot, which lacks the test's files.
+    // The broker's programs may run in a chroot, which lacks the test's files. In a session of its own, rabbitmqctl
+    // does not wait behind the other tests.
     shell.run(
         r#"app queue $Q
-        rabbitmqctl() { "$ROOT/scripts/broker" ctl "$1" /dev/stdin < "$2"; }
+        rabbitmqctl() { setsid --wait "$ROOT/scripts/broker" ctl "$1" /dev/stdin < "$2"; }
         printf '#!/bin/sh\necho $0 $(cat) >> ran\n' | tee ship > refund; chmod +x ship refund"#,
     );
     if let Some(name) = env::shared().name() {
