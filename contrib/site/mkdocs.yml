@@ -66,8 +66,6 @@ nav:
       - docs/formats.md
       - docs/permissions.md
       - docs/benchmarks.md
-      - docs/upgrading.md
-      - docs/upgrading-0.x.md
       - CHANGELOG.md
       - SECURITY.md
   - Internals:

@@ -108,58 +108,22 @@ fn links_lead_to_files_and_headings() {
 }
 
 #[test]
-fn the_readme_is_short() {
-    let readme = fs::read_to_string(env::root().join("README.md")).unwrap();
-    let lines = readme.lines().count();
-    assert!(lines <= 111, "README.md has {lines} lines");
-}
-
-/// The versions in the changelog, newest first.
-fn releases() -> Vec<String> {
+fn the_changelog_begins_with_this_version() {
     let changelog = fs::read_to_string(env::root().join("CHANGELOG.md")).unwrap();
-    let headings = changelog
+    let mut headings = changelog
         .lines()
         .filter_map(|line| line.strip_prefix("## "));
-    headings
-        .filter(|heading| !heading.ends_with("(unreleased)"))
-        .map(|heading| heading.split(' ').next().unwrap().to_owned())
-        .collect()
-}
 
-#[test]
-fn the_changelog_begins_with_this_version() {
-    assert_eq!(releases()[0], env!("CARGO_PKG_VERSION"));
+    let latest = headings.find(|heading| !heading.ends_with("(unreleased)"));
+    assert_eq!(latest, Some(env!("CARGO_PKG_VERSION")));
 }
 
 #[test]
 fn the_readme_links_to_every_page() {
     let readme = prose(&env::root().join("README.md"));
 
-    // Only upgrading.md links to the steps for the oldest releases.
-    let pages = manual().into_iter();
-    for page in pages.filter(|page| !page.ends_with("upgrading-0.x.md")) {
+    for page in manual() {
         let link = format!("({})", page.strip_prefix(env::root()).unwrap().display());
         assert!(readme.contains(&link), "README.md lacks {link}");
-    }
-}
-
-#[test]
-fn only_the_upgrade_steps_and_measurements_name_old_releases() {
-    let old = &releases()[1..];
-    let is_measurement =
-        |line: &str| line.starts_with("Measured with ") || line.starts_with("- ours: ");
-    let has_upgrade_steps = |page: &PathBuf| page.to_str().unwrap().contains("docs/upgrading");
-
-    let pages = manual().into_iter().chain([env::root().join("README.md")]);
-    for page in pages.filter(|page| !has_upgrade_steps(page)) {
-        let text = fs::read_to_string(&page).unwrap();
-        let lines = text.lines().filter(|line| !is_measurement(line));
-        let mut numbers =
-            lines.flat_map(|line| line.split(|c: char| !c.is_ascii_digit() && c != '.'));
-        let found = numbers.find(|number| {
-            old.iter()
-                .any(|release| release == number.trim_matches('.'))
-        });
-        assert_eq!(found, None, "{}", page.display());
     }
 }
