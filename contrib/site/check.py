@@ -24,17 +24,6 @@ SEARCHES = {
 }
 # Each query, and an anchor of the command reference that must be among its results.
 ANCHORS = {"--skip-sent": "new_task--skip-sent", "--cacert": "--cacert", "dead replay": "worker-dead-replay"}
-# Each address of an earlier release, and the address that it must lead to.
-OLD_ADDRESSES = {
-    "/docs/administration/": "/docs/reference/watching/",
-    "/docs/commands/#placeholders": "/docs/reference/commands/#placeholders",
-    "/docs/operations/#signals": "/docs/reference/commands/#signals",
-    "/docs/operations/#long-tasks": "/docs/reference/brokers/#long-tasks",
-    "/docs/guide/morning-after/": "/docs/guide/failures/#what-failed",
-    "/docs/history/#the-summary": "/docs/reference/watching/#history",
-    "/docs/waiting/#what-wait-can-see": "/docs/reference/limits/#what-wait-cannot-see",
-    "/docs/upgrading-from-0.1/#from-f87a397": "/docs/upgrading-0.x/#from-f87a397",
-}
 REFERENCE = "/docs/cli/"
 PICTURED = ["/", REFERENCE, "/docs/guide/several-machines/", "/docs/reference/limits/", "/docs/permissions/"]
 WIDE, LAPTOP, NARROW = 1400, 1300, 380
@@ -112,13 +101,6 @@ class Site:
         cut = self.browser.execute_script(script)
         self.check(not cut, f"at {LAPTOP} pixels, these parts of the command reference are cut off: {cut}")
 
-    def check_redirect(self, old: str, new: str) -> None:
-        self.browser.get(self.url + old)
-        WebDriverWait(self.browser, TIMEOUT).until(lambda browser: browser.find_elements(By.TAG_NAME, "h1"))
-        opened = self.browser.current_url.removeprefix(self.url)
-        has_section = "#" not in new or bool(self.browser.find_elements(By.CSS_SELECTOR, ":target"))
-        self.check(opened == new and has_section, f"{old} leads to {opened}")
-
     def check_anchor(self, query: str, anchor: str) -> None:
         self.search(query)
         links = [it.get_attribute("href") for it in self.browser.find_elements(By.CLASS_NAME, "md-search-result__link")]
@@ -157,8 +139,6 @@ def main(directory: Path, screenshots: Path) -> int:
             site.check_search(query, page)
         for query, anchor in ANCHORS.items():
             site.check_anchor(query, anchor)
-        for old, new in OLD_ADDRESSES.items():
-            site.check_redirect(old, new)
         site.check_reference()
         site.check_look("light", WIDE, "light", "default")
         site.check_look("dark", WIDE, "dark", "slate")

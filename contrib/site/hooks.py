@@ -1,12 +1,7 @@
-"""MkDocs hooks that make the site show the pages as the repository's Markdown does, and format the help texts.
-
-They also keep the old addresses of renamed pages working.
-"""
+"""MkDocs hooks that make the site show the pages as the repository's Markdown does, and format the help texts."""
 
 import html
-import json
 import re
-from pathlib import Path
 from typing import Any
 
 REFERENCE = "docs/cli.md"
@@ -17,17 +12,6 @@ PREFORMATTED = ("exit status", "placeholders", "environment", "signals", "exampl
 # An option or argument with its indented description.
 ENTRY = re.compile(r"^ {2,6}([-<\[].*)\n((?:\n* {10}.*\n)+)", re.MULTILINE)
 SUBCOMMAND = re.compile(r"^  ([a-z][a-z-]*) {2,}(.*)$", re.MULTILINE)
-
-MOVED = Path(__file__).with_name("moved.txt")
-# The script chooses the target by the address's anchor, which a refresh cannot see.
-REDIRECT = """<!doctype html>
-<meta charset="utf-8">
-<title>This page has moved</title>
-<link rel="canonical" href="{docs}{page}">
-<script>location.replace("{docs}" + ({sections}[location.hash] || "{page}"))</script>
-<noscript><meta http-equiv="refresh" content="0; url={docs}{page}"></noscript>
-<a href="{docs}{page}">This page has moved.</a>
-"""
 
 
 def on_page_markdown(markdown: str, page: Any, **_context: object) -> str:
@@ -42,40 +26,6 @@ def on_page_markdown(markdown: str, page: Any, **_context: object) -> str:
 def on_page_content(html: str, **_context: object) -> str:
     """Removes the backslash that escapes a `|` in a table cell. Python-Markdown keeps it in code spans."""
     return re.sub(r"<td>.*?</td>", lambda cell: cell[0].replace("\\|", "|"), html)
-
-
-def on_post_build(config: Any) -> None:
-    """Writes a redirect at the old address of each renamed page."""
-    docs = Path(config.site_dir, "docs")
-    moved = dict(line.split(": ") for line in MOVED.read_text().splitlines() if not line.startswith("#"))
-
-    for old, new in moved.items():
-        if "#" in old:
-            continue
-
-        page = new.partition("#")[0]
-        sections = {f"#{anchor}": f"{page}/#{anchor}" for anchor in anchors(docs, page)}
-        for section, target in moved.items():
-            if section.startswith(f"{old}#"):
-                sections[section.removeprefix(old)] = address(docs, target)
-
-        way_up = "../" * len(Path(old).parts)
-        redirect = REDIRECT.format(docs=way_up, page=address(docs, new), sections=json.dumps(sections))
-        (docs / old).mkdir()
-        (docs / old / "index.html").write_text(redirect)
-
-
-def anchors(docs: Path, page: str) -> list[str]:
-    """The anchors of a built page's headings."""
-    return re.findall(r'<h\d id="(.*?)"', (docs / page / "index.html").read_text())
-
-
-def address(docs: Path, target: str) -> str:
-    """Turns `page#anchor` into an address below docs/. Fails if the page or its section does not exist."""
-    page, mark, anchor = target.partition("#")
-    if anchor not in ("", *anchors(docs, page)):
-        raise LookupError(f"{MOVED.name} names {target}, which does not exist")
-    return f"{page}/{mark}{anchor}"
 
 
 def help_section(match: re.Match[str]) -> str:
