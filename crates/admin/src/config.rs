@@ -129,6 +129,15 @@ impl Config {
         &self.connector.options.when_interrupted
     }
 
+    /// Returns `fault`, or an interruption if a signal has caused it. A signal closes the connection, so a pending request
+    /// fails as if the broker were lost.
+    pub(super) fn blame_signal(&self, fault: Fault) -> Fault {
+        match fault.kind {
+            Kind::Lost if is_interrupted(self.interrupt()) => Fault::interrupted(),
+            _ => fault,
+        }
+    }
+
     /// Sleeps until `deadline`, or fails with [`Kind::Interrupted`] at a signal.
     pub(super) fn sleep_until(&self, deadline: Instant) -> Result<(), Fault> {
         sleep_until(deadline, self.interrupt())

@@ -1,7 +1,8 @@
 //! The subcommands of `worker` that show, steer and delete a queue.
 //!
 //! This crate runs no task, and knows a job of `worker run` only as a queue. Start reading at [`run`], which carries out
-//! an [`AdminAction`] on the queue of a [`Config`].
+//! an [`AdminAction`] on the queue of a [`Config`] and prints its result. A job calls [`cancel()`], [`replay_letters`],
+//! [`drop_letters`] and [`delete()`], which do the same work and print only diagnostics.
 //!
 //! - `status`, `status_line` and `wait` show how far the workers have got. `stats_poller` adds the counts of the
 //!   [`management`] API.
@@ -26,20 +27,20 @@ mod status_line;
 mod steer;
 mod wait;
 
-pub use cancel::{CancelSyntax, CancelTarget, is_batch_id};
+pub use cancel::{CancelSyntax, CancelTarget, cancel, is_batch_id};
 pub use config::{Config, Consent, RETRY_FOR, Refresh};
 pub use dead::{
-    CauseSummary, Selection, Terminator, causes, note_awaiting_retry, note_causes,
-    note_retry_causes, overview, retry_causes,
+    CauseSummary, Selection, Terminator, causes, drop_letters, note_awaiting_retry, note_causes,
+    note_retry_causes, overview, replay_letters, retry_causes,
 };
-pub use delete::delete_if_empty;
+pub use delete::{delete, delete_if_empty};
 pub use history_view::{Filter, Period, attempts, awaiting_retry};
 pub use status::{ProgressDisplay, ProgressLog, columns, terminal_size};
 pub use steer::Steering;
 pub use wq_observer::completion::core::OnUnknown;
 
 use wq_base::output::Report;
-use wq_base::{ExitCode, Fault, Kind, is_interrupted};
+use wq_base::{ExitCode, Fault, Kind};
 
 /// An administrative command, whether it was given as a subcommand or as a flag.
 #[derive(Clone, Debug)]
@@ -116,10 +117,6 @@ pub fn run(action: AdminAction, config: &Config, report: &mut Report) -> Result<
     };
 
     report.flush();
-    // A signal closes the connection, so a pending request fails as if the broker were lost.
-    result.map_err(|fault| match fault.kind {
-        Kind::Lost if is_interrupted(config.interrupt()) => Fault::interrupted(),
-        _ => fault,
-    })?;
+    result.map_err(|fault| config.blame_signal(fault))?;
     report.result().map(|()| ExitCode::DONE)
 }

@@ -128,6 +128,12 @@ pub(super) fn run(
     Ok(())
 }
 
+/// Stores a cancellation of `tasks` in the broker, and waits until the workers have applied it.
+pub fn cancel(config: &Config, tasks: Cancelled, report: &Report) -> Result<(), Fault> {
+    let result = store(config, tasks, report).map(drop);
+    result.map_err(|fault| config.blame_signal(fault))
+}
+
 /// Stores the cancellation of `tasks`. Returns the workers' replies, or `None` if they could not be asked to confirm.
 fn store(config: &Config, tasks: Cancelled, report: &Report) -> Result<Option<Survey>, Fault> {
     let result = store_and_broadcast(config, &Change::Cancel(tasks), report);

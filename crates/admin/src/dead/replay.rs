@@ -12,7 +12,7 @@ use serde_json::json;
 use std::convert::Infallible;
 use std::time::{Duration, Instant, SystemTime};
 use wq_amqp::AckToken;
-use wq_base::output::Report;
+use wq_base::output::{Report, Verbosity};
 use wq_base::{Fault, Kind, counted, is_interrupted, quoted};
 use wq_queue::publisher::core::{
     Core, DeclaredBy, Input, Message, Notice, PublishOutcome, Scope, Sent, Size,
@@ -31,23 +31,99 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);
 /// tasks may be in both the work queue and the dead-letter queue.
 const WINDOW: usize = 1000;
 
-/// Sends the selected dead letters to the work queue again, with their attempt counts reset.
-/// Duplicates of a dead letter are sent only once.
-///
-/// A letter is acknowledged only after the work queue has confirmed its task.
+/// What a replay has achieved.
+#[derive(Clone, Copy)]
+enum Progress<'a> {
+    /// The work queue has confirmed these tasks.
+    Confirmed(&'a [Replayed]),
+    /// The replay has ended. The dead-letter queue had `total` letters.
+    Ended { total: u32, counts: &'a Counts },
+}
+
+/// Like [`replay_letters`], but prints each task and the totals.
 pub(crate) fn replay(
     config: &Config,
     selection: &Selection,
     report: &mut Report,
 ) -> Result<(), Fault> {
+    let diagnostics = report.for_thread(Verbosity::Verbose);
+    send(
+        config,
+        selection,
+        &diagnostics,
+        &mut |progress| match progress {
+            Progress::Confirmed(tasks) => print_tasks(tasks, report),
+            Progress::Ended { total, counts } => {
+                report.note(&describe_totals(total, counts, config))
+            }
+        },
+    )
+}
+
+/// Sends the selected dead letters to the work queue again, with their attempt counts reset.
+/// Duplicates of a dead letter are sent only once.
+///
+/// A letter is acknowledged only after the work queue has confirmed its task.
+pub fn replay_letters(
+    config: &Config,
+    selection: &Selection,
+    report: &Report,
+) -> Result<(), Fault> {
+    send(config, selection, report, &mut |_| {}).map_err(|fault| config.blame_signal(fault))
+}
+
+fn print_tasks(tasks: &[Replayed], report: &mut Report) {
+    for Replayed { task, attempts, .. } in tasks {
+        emit(
+            report,
+            "Replayed",
+            task,
+            json!({ "id": task.id(), "attempts": attempts }),
+        );
+    }
+    report.flush();
+}
+
+/// Says how many dead letters were sent again, and how many were removed as duplicates.
+fn describe_totals(total: u32, counts: &Counts, config: &Config) -> String {
+    if total == 0 {
+        return format!("queue `{}` is empty", config.dead_letters);
+    }
+
+    let total = counted(total.into(), "dead letter");
+    let text = format!(
+        "{} of {total} sent to queue `{}` again",
+        counts.confirmed, config.queue.name
+    );
+    match counts.duplicates {
+        0 => text,
+        duplicates => format!("{text}; {duplicates} removed as duplicates of those tasks"),
+    }
+}
+
+fn send(
+    config: &Config,
+    selection: &Selection,
+    report: &Report,
+    on_progress: &mut dyn FnMut(Progress<'_>),
+) -> Result<(), Fault> {
     let session = Session::open(config, &config.dead_letters, report)?;
     let letters = session.letters(selection, Purpose::Replay, report)?;
     if letters.total() == 0 {
-        report.note(&format!("queue `{}` is empty", config.dead_letters));
+        on_progress(Progress::Ended {
+            total: 0,
+            counts: &Counts::default(),
+        });
         return letters.finish(report);
     }
 
-    let mut replay = Replay::new(config, letters, session.watch_room(report), report);
+    let mut replay = Replay::new(
+        config,
+        letters,
+        session.watch_room(report),
+        report,
+        on_progress,
+    );
 
     // The publisher pulls the dead letters from `replay`, which acknowledges each once its task is confirmed.
     let mut core = Core::new(publisher_config(config.queue.clone()), Instant::now());
@@ -123,13 +199,16 @@ struct Counts {
 /// acknowledges each dead letter once its task is confirmed.
 struct Replay<'a> {
     config: &'a Config,
-    report: &'a mut Report,
+    report: &'a Report,
+    on_progress: &'a mut dyn FnMut(Progress<'_>),
     letters: Letters<'a>,
     /// The dead letters that are fetched but not yet sent. `None` once no more are to be sent.
     unsent: Option<std::vec::IntoIter<Letter>>,
     copies: Copies,
-    /// The dead letters that can be acknowledged, because their task was confirmed or they are duplicates.
-    to_acknowledge: Vec<AckToken>,
+    /// The confirmed tasks whose dead letters are yet to be acknowledged.
+    confirmed: Vec<Replayed>,
+    /// The duplicate dead letters that are yet to be acknowledged.
+    duplicates: Vec<AckToken>,
     counts: Counts,
     /// The room in a bounded work queue.
     watch: Option<RoomWatch<'a>>,
@@ -145,17 +224,20 @@ impl<'a> Replay<'a> {
         config: &'a Config,
         letters: Letters<'a>,
         watch: Option<RoomWatch<'a>>,
-        report: &'a mut Report,
+        report: &'a Report,
+        on_progress: &'a mut dyn FnMut(Progress<'_>),
     ) -> Self {
         // Start with an empty batch, so that the first `tick` fetches dead letters.
         let empty_batch = Vec::new().into_iter();
         Self {
             config,
             report,
+            on_progress,
             letters,
             unsent: Some(empty_batch),
             copies: Copies::default(),
-            to_acknowledge: Vec::new(),
+            confirmed: Vec::new(),
+            duplicates: Vec::new(),
             counts: Counts::default(),
             watch,
             held: None,
@@ -183,7 +265,7 @@ impl<'a> Replay<'a> {
             // A duplicate can be removed without being sent. The task cannot be lost, because the earlier letter stays
             // in the queue until the broker has confirmed its replay.
             self.counts.duplicates += 1;
-            self.to_acknowledge.push(letter.token);
+            self.duplicates.push(letter.token);
         }
         None
     }
@@ -231,13 +313,16 @@ impl<'a> Replay<'a> {
     }
 
     fn acknowledge_finished(&mut self) -> Result<(), Fault> {
-        if self.to_acknowledge.is_empty() {
+        let confirmed = std::mem::take(&mut self.confirmed);
+        let mut tokens = std::mem::take(&mut self.duplicates);
+        tokens.extend(confirmed.iter().map(|replayed| replayed.letter));
+        if tokens.is_empty() {
             return Ok(());
         }
-        let acknowledged = self
-            .letters
-            .acknowledge(std::mem::take(&mut self.to_acknowledge));
-        self.letters.with_bar_hidden(|| self.report.flush());
+
+        let acknowledged = self.letters.acknowledge(tokens);
+        self.letters
+            .with_bar_hidden(|| (self.on_progress)(Progress::Confirmed(&confirmed)));
         acknowledged
     }
 
@@ -245,25 +330,7 @@ impl<'a> Replay<'a> {
         self.letters.with_bar_hidden(|| self.report.warn(text));
     }
 
-    /// Prints how many dead letters were sent again, and how many were removed as duplicates.
-    fn note_totals(&self) {
-        let Counts {
-            confirmed,
-            duplicates,
-            ..
-        } = self.counts;
-        let total = counted(self.letters.total().into(), "dead letter");
-        let mut text = format!(
-            "{confirmed} of {total} sent to queue `{}` again",
-            self.config.queue.name
-        );
-        if duplicates > 0 {
-            text = format!("{text}; {duplicates} removed as duplicates of those tasks");
-        }
-        self.letters.with_bar_hidden(|| self.report.note(&text));
-    }
-
-    /// Acknowledges the replayed dead letters, requeues the others, and prints the totals.
+    /// Acknowledges the replayed dead letters, and requeues the others.
     /// `unconfirmed` is the number of tasks that were sent but not confirmed.
     fn finish(
         mut self,
@@ -275,7 +342,10 @@ impl<'a> Replay<'a> {
             .acknowledge_finished()
             .and_then(|()| self.letters.requeue());
 
-        self.note_totals();
+        (self.on_progress)(Progress::Ended {
+            total: self.letters.total(),
+            counts: &self.counts,
+        });
         warn_of_left(self.letters.left(), selection, self.config, self.report);
 
         // If settling failed, even the letters of confirmed tasks may still be in the dead-letter queue.
@@ -362,9 +432,7 @@ impl ConfirmHandler<Replayed> for Replay<'_> {
         match outcome {
             PublishOutcome::Confirmed { payload, .. } => {
                 self.counts.confirmed += 1;
-                self.to_acknowledge.push(payload.letter);
-                let fields = json!({ "id": payload.task.id(), "attempts": payload.attempts });
-                emit(self.report, "Replayed", &payload.task, fields);
+                self.confirmed.push(payload);
             }
             // One letter that the broker refuses must not hold back the others.
             PublishOutcome::Refused {

@@ -136,10 +136,10 @@ pub fn delete_remaining_queues(
     report: &Report,
 ) -> Result<(), Fault> {
     let config = deletion_config(connector, job, report)?;
-    let mut silent = report.for_thread(Verbosity::Quiet);
+    let quiet = report.for_thread(Verbosity::Quiet);
 
-    match admin::run(AdminAction::Delete(Consent::Given), &config, &mut silent) {
-        Ok(_) => Ok(()),
+    match admin::delete(&config, &quiet) {
+        Ok(()) => Ok(()),
         Err(fault) if has_no_queue(&fault) => Ok(()),
         Err(fault) => Err(fault),
     }

@@ -16,7 +16,7 @@ pub const KEPT_JOBS: usize = 20;
 
 /// Deletes the old successful jobs among `earlier`, which must be sorted latest first. `new` is the record of the job
 /// that is starting. If a job cannot be deleted now, the next run tries again.
-pub fn prune(earlier: &[Job], new: &Record, connector: &Connector, report: &mut Report) {
+pub fn prune(earlier: &[Job], new: &Record, connector: &Connector, report: &Report) {
     // The new job is one of the `KEPT_JOBS`.
     let old = earlier.iter().skip(KEPT_JOBS - 1);
     let old: Vec<&Job> = old.filter(|job| job.record.has_succeeded()).collect();
@@ -91,12 +91,7 @@ fn is_small_rerun(job: &Job, earlier: &[Job]) -> bool {
 
 /// Deletes the queues of `job` and, for [`Extent::WholeJob`], its files too. Does nothing if the job is locked, has
 /// been started again meanwhile, or has queues that are not empty.
-fn delete(
-    job: &Job,
-    extent: Extent,
-    connector: &Connector,
-    report: &mut Report,
-) -> Result<(), Fault> {
+fn delete(job: &Job, extent: Extent, connector: &Connector, report: &Report) -> Result<(), Fault> {
     let Some(lock) = job.try_lock()? else {
         return Ok(());
     };

@@ -6,7 +6,7 @@
 use crate::run::join::DEPARTURE_TIME;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-use wq_admin::{self as admin, AdminAction, CancelSyntax, CancelTarget};
+use wq_admin as admin;
 use wq_amqp::connector::Connector;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{Fault, sleep_until};
@@ -17,6 +17,7 @@ use wq_job::progress::other_workers::Others;
 use wq_job::record::transition::Transition;
 use wq_job::store::Job;
 use wq_observer::requests::{Client, Survey, WorkerRequest};
+use wq_queue::queues::Cancelled;
 use wq_queue::task::position_of_id;
 
 /// How long to wait for the workers' replies. It is long, because a missed reply costs that worker's running commands.
@@ -85,11 +86,10 @@ pub fn cancel(ids: Vec<String>, job: &Job, connector: &Connector, report: &Repor
         return;
     }
 
-    let mut silent = report.for_thread(Verbosity::Quiet);
-    let action = AdminAction::Cancel(CancelTarget::Ids(ids), CancelSyntax::Flag);
+    let quiet = report.for_thread(Verbosity::Quiet);
     let config = admin_config(&connector.without_retries(), &job.name);
     // After an error, those commands simply run to their end.
-    let _ = config.and_then(|config| admin::run(action, &config, &mut silent));
+    let _ = config.and_then(|config| admin::cancel(&config, Cancelled::Ids(ids), &quiet));
 }
 
 fn survey(config: &admin::Config) -> Result<Survey, Fault> {

@@ -8,7 +8,7 @@ use crate::run::line::advice::WORDS_TIP;
 use crate::run::line::command::takes_input_as_argument;
 use crate::run::reporting::summary::{Observed, Summary};
 use std::time::Instant;
-use wq_admin::{self as admin, AdminAction, Consent};
+use wq_admin as admin;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind};
 use wq_job::broker::{Broker, with_connection};
@@ -227,12 +227,10 @@ impl Conclusion<'_> {
             return Ok(false);
         };
 
-        let mut silent = report.for_thread(Verbosity::Quiet);
+        let quiet = report.for_thread(Verbosity::Quiet);
         match deletion {
-            Deletion::Empty => admin::delete_if_empty(config, &mut silent),
-            Deletion::Mistyped => {
-                admin::run(AdminAction::Delete(Consent::Given), config, &mut silent).map(|_| true)
-            }
+            Deletion::Empty => admin::delete_if_empty(config, &quiet),
+            Deletion::Mistyped => admin::delete(config, &quiet).map(|()| true),
         }
     }
 

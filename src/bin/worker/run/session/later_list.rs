@@ -13,7 +13,7 @@ use crate::run::line::command::takes_input_as_argument;
 use crate::run::line::request::RunRequest;
 use std::time::{Duration, Instant};
 use work_queue::cli::Common;
-use wq_admin::{self as admin, AdminAction, CancelSyntax, CancelTarget, Consent, Selection};
+use wq_admin::{self as admin, Selection};
 use wq_amqp::Connection;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind, sleep_until};
@@ -29,6 +29,7 @@ use wq_ledger::Entry;
 use wq_observer::observe::Leftovers;
 use wq_observer::requests;
 use wq_observer::requests::Client;
+use wq_queue::queues::Cancelled;
 
 /// How long a resumed job waits for the remote workers (`-S`) of its earlier, killed run to disconnect. Within this
 /// time, a worker that has lost its `worker run` suspends its commands and loses its connection to the broker.
@@ -302,18 +303,9 @@ fn clear_dead_letters(
         ..Selection::default()
     };
 
-    let mut silent = report.for_thread(Verbosity::Quiet);
-    admin::run(
-        AdminAction::DropDead(earlier, Consent::Given),
-        config,
-        &mut silent,
-    )?;
-    admin::run(
-        AdminAction::ReplayDead(Selection::default()),
-        config,
-        &mut silent,
-    )?;
-    Ok(())
+    let quiet = report.for_thread(Verbosity::Quiet);
+    admin::drop_letters(config, &earlier, &quiet)?;
+    admin::replay_letters(config, &Selection::default(), &quiet)
 }
 
 /// Fails if `job` cannot move to `broker` because an unrelated job or queue there has its name.
@@ -403,16 +395,12 @@ fn cancel_earlier_tasks(
     report: &Report,
 ) -> Result<(), Fault> {
     report.note("other workers are connected; cancelling the tasks of the earlier list");
-    let batch = CancelTarget::Batch(record.batches().latest().to_owned());
-    let mut silent = report.for_thread(Verbosity::Quiet);
-    match admin::run(
-        AdminAction::Cancel(batch, CancelSyntax::Flag),
-        config,
-        &mut silent,
-    ) {
+    let batch = Cancelled::Batch(record.batches().latest().to_owned());
+    let quiet = report.for_thread(Verbosity::Quiet);
+    match admin::cancel(config, batch, &quiet) {
         Err(fault) if fault.kind == Kind::Interrupted => return Err(fault),
         Err(fault) => report.warn_always(&format!("{fault}; those workers may run an input again")),
-        Ok(_) => {}
+        Ok(()) => {}
     }
     Ok(())
 }

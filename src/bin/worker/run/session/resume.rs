@@ -11,7 +11,7 @@ use crate::run::line::request::RunRequest;
 use crate::run::reporting::joblog;
 use crate::run::selection::select_job;
 use work_queue::cli::Common;
-use wq_admin::{self as admin, AdminAction, Selection};
+use wq_admin::{self as admin, Selection};
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind, counted, interrupt_handle, working_directory};
 use wq_job::broker::{Broker, admin_config, with_connection};
@@ -163,13 +163,8 @@ fn replay_dead_letters(
     let connector = client.connector(admin::RETRY_FOR, &signals.first, None)?;
     let config = admin_config(&connector, &job.name)?;
 
-    let mut silent = report.for_thread(Verbosity::Quiet);
-    admin::run(
-        AdminAction::ReplayDead(Selection::default()),
-        &config,
-        &mut silent,
-    )
-    .map(drop)
+    let quiet = report.for_thread(Verbosity::Quiet);
+    admin::replay_letters(&config, &Selection::default(), &quiet)
 }
 
 /// Gives the job the `given` options, and any command or job log of the `request`. Fails if no worker could start.

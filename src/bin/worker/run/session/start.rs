@@ -152,9 +152,9 @@ impl NewJob<'_> {
 
         // Delete old jobs while the new job runs.
         let session = Session::new(job, lock, &client, &signals);
-        let mut silent = report.for_thread(Verbosity::Quiet);
+        let quiet = report.for_thread(Verbosity::Quiet);
         let ((), code) = concurrently(
-            || prune(&earlier, &self.record, &connector, &mut silent),
+            || prune(&earlier, &self.record, &connector, &quiet),
             || session.run(origin, Some(self.feed), report),
         );
         code
