@@ -45,7 +45,7 @@ true
 
 LAST_BOOT = """
 job || exit
-worker --status -u "$(worker broker)" -q tasks
+worker status -u "$(worker broker)" -q tasks
 mkdir ../results && cp out log ./*.file ../results
 """
 
@@ -117,7 +117,7 @@ class JobWithPowerCuts:
         last = self.boot(LAST_BOOT)
         if not (self.folder / "results").exists():
             return self.wrong(f"the job has ended with {last.returncode}: {last.stderr[-600:]}")
-        if sent and f"ready {sent}," not in last.stdout:
+        if sent and f"waiting {sent}," not in last.stdout:
             self.wrong(f"of {sent} confirmed tasks, the broker has: {last.stdout}")
         self.check_results(self.folder / "results")
 

@@ -18,7 +18,6 @@ FEATURES = [
     {
         "status": 4,
         "status --watch": 2,
-        "--status": 2,
         "wait": 4,
         "history": 1,
         "history --since 2s": 0.5,

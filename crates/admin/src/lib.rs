@@ -4,7 +4,7 @@
 //! an [`AdminAction`] on the queue of a [`Config`] and prints its result. A job calls [`cancel()`], [`replay_letters`],
 //! [`drop_letters`] and [`delete()`], which do the same work and print only diagnostics.
 //!
-//! - `status`, `status_line` and `wait` show how far the workers have got. `stats_poller` adds the counts of the
+//! - `status` and `wait` show how far the workers have got. `stats_poller` adds the counts of the
 //!   [`management`] API.
 //! - `steer` pauses, resumes, resizes and stops workers, and `cancel` cancels tasks. `recording` stores a pause or a
 //!   cancellation, and `not_obeying` names the workers that cannot read it.
@@ -23,11 +23,10 @@ mod purge;
 mod recording;
 mod stats_poller;
 mod status;
-mod status_line;
 mod steer;
 mod wait;
 
-pub use cancel::{CancelSyntax, CancelTarget, cancel, is_batch_id};
+pub use cancel::{CancelTarget, cancel, is_batch_id};
 pub use config::{Config, Consent, RETRY_FOR, Refresh};
 pub use dead::{
     CauseSummary, Selection, Terminator, causes, drop_letters, note_awaiting_retry, note_causes,
@@ -42,15 +41,13 @@ pub use wq_observer::completion::core::OnUnknown;
 use wq_base::output::Report;
 use wq_base::{ExitCode, Fault, Kind};
 
-/// An administrative command, whether it was given as a subcommand or as a flag.
+/// A subcommand with its arguments.
 #[derive(Clone, Debug)]
 pub enum AdminAction {
     Status(Refresh),
     Wait(OnUnknown),
-    /// Print the queue's counts on one line (`worker --status`).
-    StatusLine(Refresh),
     Steer(Steering),
-    Cancel(CancelTarget, CancelSyntax),
+    Cancel(CancelTarget),
     SummarizeDead(Selection),
     ListDead(Selection),
     ListDeadBodies(Selection, Terminator),
@@ -96,9 +93,8 @@ pub fn run(action: AdminAction, config: &Config, report: &mut Report) -> Result<
     let result = match action {
         AdminAction::Status(refresh) => status::run(config, refresh, report),
         AdminAction::Wait(on_unknown) => wait::run(config, on_unknown, report),
-        AdminAction::StatusLine(refresh) => status_line::run(config, refresh, report),
         AdminAction::Steer(steering) => steer::run(config, &steering, report),
-        AdminAction::Cancel(target, syntax) => cancel::run(config, target, syntax, report),
+        AdminAction::Cancel(target) => cancel::run(config, target, report),
         AdminAction::SummarizeDead(selection) => dead::summarize(config, &selection, report),
         AdminAction::ListDead(selection) => dead::list(config, &selection, report),
         AdminAction::ListDeadBodies(selection, end) => {

@@ -205,9 +205,8 @@ impl<'a> Reporter<'a> {
             return;
         }
 
-        // The manual has told scripts to search stderr for this flag. Under `docker run -t`, even a terminal feeds a script.
         let queue = &self.config.queue.name;
-        let command = queue.hint("worker", &format!("--cancel-batch {batch}"));
+        let command = queue.hint("worker", &format!("cancel --batch {batch}"));
         let line = format!("to cancel {subject}: {command}");
         self.bar.suspend(|| self.report.line_on_stderr(&line));
     }

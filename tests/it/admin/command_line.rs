@@ -25,7 +25,8 @@ fn a_mistake_consumes_no_task() {
             "-j 2 status",
             "--concurrency cannot be used before `status`",
         ),
-        ("--empty --yes status", "cannot be used before `status`"),
+        ("--status", "unexpected argument '--status'"),
+        ("--drop-dead --yes", "unexpected argument '--drop-dead'"),
         ("wait -- true", "unexpected argument 'true'"),
         ("purge --yes --id x", "unexpected argument '--id'"),
     ] {
@@ -52,6 +53,4 @@ fn each_subcommand_has_a_short_help_and_a_manual_section() {
         );
         assert!(manual.contains(&format!(".SS \"worker {name}\"")), "{name}");
     }
-    let help = run(&admin, "--help").expect(0).stdout;
-    assert!(!help.contains("--list-dead"), "{help}");
 }

@@ -17,7 +17,7 @@ fn pending_retries_are_counted_by_concurrent_readers() {
     let readers: Vec<_> = (0..4).map(|_| start(&admin, "--status")).collect();
     for reader in readers {
         let line = reader.ended().expect(0).stdout;
-        assert!(line.ends_with("retries 3, dead 0\n"), "{line}");
+        assert!(line.contains("delayed 3, dead 0\n"), "{line}");
     }
     status_when(&admin, |status| status["delayed"] == 3);
     run(&admin, "delete --yes").expect(0);

@@ -10,18 +10,18 @@ fn emptying_a_queue_requires_confirmation() {
     let broker = env::shared();
     let admin = Admin::new(broker, "empty");
     let queue = &admin.queue;
-    run(&admin, "--empty --yes")
+    run(&admin, "purge --yes")
         .expect(73)
         .says("there is no queue");
     for body in ["a", "b"] {
         env::new_task(broker, queue, &[body]).expect(0);
     }
-    run(&admin, "--empty")
+    run(&admin, "purge")
         .expect(1)
         .says("2 tasks in queue")
         .says("add --yes");
     assert_eq!(admin.ready(), 2);
-    run(&admin, "--empty --yes")
+    run(&admin, "purge --yes")
         .expect(0)
         .says("2 tasks discarded");
     admin.expect_empty(queue);
@@ -30,14 +30,12 @@ fn emptying_a_queue_requires_confirmation() {
 #[test]
 fn purge_warns_that_senders_keep_waiting() {
     let admin = new_queue("purged");
-    for command in ["purge", "--empty"] {
-        send(&admin, "--each a b");
-        run(&admin, command).expect(1).says("2 tasks in queue");
-        assert_eq!(admin.ready(), 2);
-        let purged = run(&admin, &format!("{command} --yes")).expect(0);
-        purged.says("`new_task --wait` and `--collect` will keep waiting");
-        assert_eq!(admin.ready(), 0);
-    }
+    send(&admin, "--each a b");
+    run(&admin, "purge").expect(1).says("2 tasks in queue");
+    assert_eq!(admin.ready(), 2);
+    let purged = run(&admin, "purge --yes").expect(0);
+    purged.says("`new_task --wait` and `--collect` will keep waiting");
+    assert_eq!(admin.ready(), 0);
 }
 
 #[test]

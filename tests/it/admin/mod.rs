@@ -21,7 +21,7 @@ mod history;
 /// `worker logs`.
 mod logs;
 
-/// `worker --status --management URL`: the counts that AMQP does not report.
+/// `worker status --management URL`: the counts that AMQP does not report.
 mod management;
 
 /// The index of results lasts as long as the results, and goes with their collector.

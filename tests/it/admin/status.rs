@@ -85,17 +85,15 @@ fn what_a_user_may_not_see_is_unknown() {
 fn the_status_is_watched_until_ctrl_c() {
     let admin = new_queue("watched");
     let mut watching = env::on("worker", &env::shared().url, &admin.queue);
-    watching.args(["--status", "--watch", "--log-format", "json"]);
+    watching.args(["status", "--watch", "--log-format", "json"]);
     let mut watching = env::spawn(watching);
     let first = watching.event("status");
-    assert_eq!(first["ready"], 0);
-    assert!(first["ready_per_second"].is_null(), "{first}");
+    assert_eq!(first["waiting"], 0);
     admin.publish(&["a", "b"]);
     let mut next = watching.event("status");
-    while next["ready"] != 2 {
+    while next["waiting"] != 2 {
         next = watching.event("status");
     }
-    assert!(next["ready_per_second"].as_f64().unwrap() > 0.0, "{next}");
     watching.signal(Signal::INT);
     watching.ended().expect(0);
 }

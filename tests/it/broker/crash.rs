@@ -97,7 +97,7 @@ fn cancellations(broker: &Broker) -> Check {
         worker.args(arguments);
         env::spawn(worker).ended().expect(0)
     };
-    run(broker, &queue, &["--cancel", "wrong"]);
+    run(broker, &queue, &["cancel", "wrong"]);
     Box::new(move |broker| {
         let ended = run(broker, &queue, &["--exit-when-empty", "--", "true"]);
         let is_reported = ended.stdout.contains(" [x] Cancelled wrong\n");

@@ -194,7 +194,7 @@ fn prefetched_tasks_that_a_pause_returns_are_not_marked_as_redelivered() {
 $ seq 20 | new_task --quiet -f -
 $ worker --quiet -p 20 --exit-when-empty -- sh -c 'echo $TASK_REDELIVERED >> ran; until [ -e go ]; do sleep 0.05; done' &
 $ until [ -e ran ]; do sleep 0.05; done; worker pause && touch go
-$ until worker --status | grep -q 'ready 19'; do sleep 0.1; done; worker resume && wait $! && uniq -c ran
+$ until worker status | grep -q 'waiting 19'; do sleep 0.1; done; worker resume && wait $! && uniq -c ran
 … 20 0
 ",
     );

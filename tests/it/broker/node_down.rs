@@ -102,10 +102,10 @@ fn nothing_trusts_the_zeros_of(cluster: &Broker, queue: &str) {
     };
     let url = cluster.url.replace("guest:guest", "observer:observer");
     let mut restricted = env::on("worker", &url, queue);
-    restricted.arg("--status");
+    restricted.arg("purge");
     let restricted = env::spawn(restricted);
     let waiting = ["--exit-when-empty -- true", "wait"].map(start);
-    for command in ["--status", "purge", "delete"].map(start) {
+    for command in ["purge", "delete"].map(start) {
         command.ended().expect(69);
     }
     restricted.ended().expect(69);

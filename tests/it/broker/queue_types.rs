@@ -85,7 +85,7 @@ fn dead_letters_survive_fifty_listings_when_quorum_is_the_default_type() {
     for round in 1..=50 {
         // A listed dead letter is briefly invisible until the broker has requeued it.
         env::wait_for(&format!("the letter in listing {round}"), || {
-            let listed = worker(&url, "q", &["--list-dead"]).ended().expect(0);
+            let listed = worker(&url, "q", &["dead", "list"]).ended().expect(0);
             (listed.events("dead_letter").len() == 1).then_some(())
         });
     }
@@ -144,7 +144,7 @@ fn new_queues_that_default_to_quorum_survive_a_broker_crash() {
     failing.stopped();
     // The queue appears empty until it has elected a leader.
     env::wait_for("the dead letter", || {
-        let listed = worker(&url, "settled", &["--list-dead"]).ended().expect(0);
+        let listed = worker(&url, "settled", &["dead", "list"]).ended().expect(0);
         let letters = listed.events("dead_letter");
         letters
             .iter()

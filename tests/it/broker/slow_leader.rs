@@ -43,7 +43,7 @@ fn no_command_takes_its_zeros_for_an_empty_queue() {
         .ended()
         .expect(0);
     assert!(status.events("status")[0]["waiting"].is_null(), "{status}");
-    for line in ["delete --yes", "purge", "--status"] {
+    for line in ["delete --yes", "purge"] {
         let refused = start("worker", &format!("{line} --retry-for 0s")).ended();
         refused.expect(69).says(&format!("queue `{queue}`"));
     }

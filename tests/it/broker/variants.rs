@@ -51,7 +51,7 @@ fn no_stream_is_created_on_amazon_mq() {
         shared().url
     );
     run(&url, &admin, "new_task --id j a").expect(0);
-    for line in ["worker pause", "worker cancel j", "worker --cancel j"] {
+    for line in ["worker pause", "worker cancel j"] {
         run(&url, &admin, line).expect(78).says("Amazon MQ");
     }
     let resumed = run(&url, &admin, "worker resume").expect(0);

@@ -67,7 +67,7 @@ fn bodies_headers_and_names_are_escaped() {
     }
     for format in ["text", "json"] {
         let mut list = env::on("worker", &broker.url, &admin.queue);
-        list.args(["--list-dead", "--log-format", format]);
+        list.args(["dead", "list", "--log-format", format]);
         let listed = spawn(list).ended().expect(0);
         assert_harmless(&listed);
         if format == "json" {

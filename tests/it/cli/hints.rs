@@ -46,11 +46,10 @@ fn worker_usage_errors_include_a_hint() {
         (&["--", "sh", "-c", "convert {/.}"], "--body-as-code"),
         (&["--", "sh", "-c", "convert \"$1\"", "{}"], "sh {}"),
         (&["--colsep", r"\s+", "--", "echo", "{1}"], "plain text"),
-        (&["--yes"], "--drop-dead"),
-        // Ignoring these misplaced options would consume tasks or discard all of them.
-        (&["--management", "http://localhost"], "--status"),
-        (&["--id", "x"], "--list-dead"),
-        (&["--empty", "--yes", "--id", "x"], "--list-dead"),
+        // Ignoring these misplaced options would consume tasks.
+        (&["--yes"], "'--yes'"),
+        (&["--management", "http://localhost"], "'--management'"),
+        (&["--id", "x"], "'--id'"),
     ] {
         let ended = worker(arguments).expect(2).says(expected);
         assert!(!ended.stderr.contains("Usage"), "{ended}");

@@ -32,5 +32,5 @@ fn an_unknown_value_causes_a_warning_where_a_history_would_be_recorded() {
     for line in ["new_task --quiet x", "worker --quiet --max-tasks 1 -- cat"] {
         run(&admin, "enabled", line).says("TASK_HISTORY has an unknown value");
     }
-    assert_eq!(run(&admin, "enabled", "worker --quiet --status").stderr, "");
+    assert_eq!(run(&admin, "enabled", "worker --quiet status").stderr, "");
 }

@@ -65,7 +65,7 @@ fn the_first_signal_stops_either_command_while_it_blocks_on_input() {
     for (name, option, input) in [
         ("new_task", "--body-file", Path::new("-")),
         ("new_task", "--file", &pipe),
-        ("worker", "--cancel", Path::new("-")),
+        ("worker", "cancel", Path::new("-")),
     ] {
         let (stdin, _writer) = rustix::pipe::pipe().unwrap();
         let mut reading = command(name);

@@ -112,7 +112,7 @@ fn the_last_result_of_a_replayed_dead_letter_counts() {
         send(broker, &admin.queue, "1\n2\n3\n", "r");
         work("read n; echo $n; test $n = 3");
         let mut replay = env::on("worker", &broker.url, &admin.queue);
-        replay.args(["--replay-dead"]);
+        replay.args(["dead", "replay"]);
         env::spawn(replay).ended().expect(0);
         work("read n; echo mended $n");
         let ended = collect(broker, &admin.queue, options).expect(0);

@@ -183,14 +183,14 @@ fn output_files_and_the_brokers_tasks_survive_a_power_cut() {
     boot(&owner, send);
 
     let count = "export AMQP_URL=$(worker broker); cat *.file | wc -l
-        for queue in dead waiting ranked; do worker --status -q $queue; done
+        for queue in dead waiting ranked; do worker status -q $queue; done
         timeout 3 worker wait -q delayed; echo $?";
     let counted = boot(&owner, count).stdout;
     for expected in [
         "20000\n",
         "dead 20\n",
-        "ready 1001,",
-        "ready 300,",
+        "waiting 1001,",
+        "waiting 300,",
         "\n124\n",
     ] {
         assert!(counted.contains(expected), "{counted}");
@@ -210,8 +210,8 @@ fn tasks_that_were_confirmed_before_the_brokers_timers_started_survive_a_power_c
         sleep 3; touch ../go; await_round synced"#;
     boot(&owner, &format!("{LATE_TIMER}{send}"));
 
-    let counted = boot(&owner, r#"worker --status -u "$(worker broker)" -q early"#).stdout;
-    assert!(counted.contains("ready 50,"), "{counted}");
+    let counted = boot(&owner, r#"worker status -u "$(worker broker)" -q early"#).stdout;
+    assert!(counted.contains("waiting 50,"), "{counted}");
 }
 
 #[test]
@@ -231,8 +231,8 @@ fn a_sync_that_could_not_open_its_files_is_repeated() {
         prlimit --pid $broker --nofile=1024: && await_round synced"#;
     boot(&owner, &format!("{LATE_TIMER}{send}"));
 
-    let counted = boot(&owner, r#"worker --status -u "$(worker broker)" -q early"#).stdout;
-    assert!(counted.contains("ready 50,"), "{counted}");
+    let counted = boot(&owner, r#"worker status -u "$(worker broker)" -q early"#).stdout;
+    assert!(counted.contains("waiting 50,"), "{counted}");
 }
 
 #[test]
@@ -311,7 +311,7 @@ fn a_run_and_its_broker_come_through_a_full_disk() {
 #[ignore = "slow"]
 fn a_clients_text_halts_no_broker_and_a_failed_sync_is_reported() {
     let script = r#"trap 'worker broker stop' EXIT; export AMQP_URL=$(worker broker)
-        for name in enospc 'no space left on device'; do timeout 20 worker --status -q "$name"; echo $?; done
+        for name in enospc 'no space left on device'; do timeout 20 worker status -q "$name"; echo $?; done
 
         # A link to itself cannot be opened.
         ln -s loop $(echo disk/state/*/broker/*/data)/loop; new_task --quiet task

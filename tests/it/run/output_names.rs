@@ -58,8 +58,8 @@ fn a_job_with_a_task_from_elsewhere_is_not_replaced() {
         .expect(0);
     user.bash(&same).expect(73);
 
-    let status = user.worker(&format!("--status -q {name}")).expect(0);
-    assert!(status.stdout.contains("ready 1,"), "{status}");
+    let status = user.worker(&format!("status -q {name}")).expect(0);
+    assert!(status.stdout.contains("waiting 1,"), "{status}");
 }
 
 #[test]

@@ -36,7 +36,7 @@ fn unusable_hosts_and_options_are_refused_by_name() {
             2,
             "--sshlogin cannot be used before `status`",
         ),
-        ("-S a --status", 2, "cannot be used with"),
+        ("-S a status", 2, "cannot be used before"),
         (
             "-S a --metrics /run/w.sock",
             2,

@@ -270,8 +270,8 @@ impl Hosts {
 
     pub fn wait_for_ready(&self, count: u32) {
         env::wait_until("the tasks in the queue", || {
-            let status = env::spawn(self.command("--status --log-format json")).ended();
-            (status.events("status")[0]["ready"] == count)
+            let status = env::spawn(self.command("status --log-format json")).ended();
+            (status.events("status")[0]["waiting"] == count)
                 .then_some(())
                 .ok_or(status)
         });

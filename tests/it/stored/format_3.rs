@@ -39,7 +39,7 @@ fn queue_with_tasks() -> Admin {
     admin
 }
 
-/// Stores what `worker --cancel c r` and `worker --cancel-batch` stored: a stream and a fanout exchange.
+/// Stores what `worker cancel c r` and `worker cancel --batch` stored: a stream and a fanout exchange.
 fn store_cancellations(admin: &Admin) {
     let name = format!("{}.cancelled", admin.queue);
     let segment_size = AmqpValue::LongLongInt(1_000_000);
@@ -86,7 +86,7 @@ fn stored_cancellations_apply() {
 #[test]
 fn a_stored_batch_can_be_cancelled() {
     let admin = queue_with_tasks();
-    super::administer(&admin, &["--cancel-batch", BATCH]);
+    super::administer(&admin, &["cancel", "--batch", BATCH]);
     let ended = drain(&admin);
     assert_eq!(ended.bodies("cancelled"), ["first", "second"]);
     assert_eq!(ended.bodies("done"), ["single", "replayed"]);

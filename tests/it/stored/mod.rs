@@ -176,16 +176,16 @@ fn tasks_are_done_and_dead_letters_listed_dropped_and_replayed() {
         (json!({ "x-queue-type": "classic" }), json!("1000")),
     ] {
         let admin = stored(&tasks(&dead_type, &expiration));
-        let listed = administer(&admin, &["--list-dead"]);
+        let listed = administer(&admin, &["dead", "list"]);
         assert_eq!(listed.bodies("dead_letter"), ["fails", "hopeless"]);
         for letter in listed.events("dead_letter") {
             assert_eq!(letter["task_error"], "exit code 3", "{letter}");
             assert_eq!(letter["task_stderr"], "bad\n", "{letter}");
         }
         let id = "01a28f9f-f6ae-77dc-8542-18cd5f34ead4";
-        let dropped = administer(&admin, &["--drop-dead", "--yes", "--id", id]);
+        let dropped = administer(&admin, &["dead", "drop", "--yes", "--id", id]);
         assert_eq!(dropped.bodies("discarded"), ["hopeless"]);
-        let replayed = administer(&admin, &["--replay-dead"]);
+        let replayed = administer(&admin, &["dead", "replay"]);
         assert_eq!(replayed.bodies("replayed"), ["fails"]);
 
         let command = words(&["true"]);

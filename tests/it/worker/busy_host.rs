@@ -26,20 +26,22 @@ fn on_a_busy_host_tasks_are_left_to_other_workers() {
     let mut bodies = other.ended().expect(0).bodies("done");
     bodies.sort();
     assert_eq!(bodies, ["1", "2", "3", "4", "5"]);
-    let paused = |count: u64| {
-        let status = ["--status", "--log-format", "json"];
+    let paused = |count: usize| {
         wait_for(&format!("{count} paused"), || {
             let mut command = env::on("worker", &broker.url, &admin.queue);
-            command.args(status);
-            let reported = env::spawn(command).ended().expect(0).events("status");
-            (reported[0]["paused"] == count && reported[0]["consumers"] == 0).then_some(())
+            command.args(["status", "--log-format", "json"]);
+            let status = env::spawn(command)
+                .ended()
+                .expect(0)
+                .events("status")
+                .remove(0);
+
+            let workers = status["workers"].as_array().unwrap();
+            let are_paused = workers.iter().all(|worker| worker["state"] == "paused");
+            (workers.len() == count && are_paused).then_some(())
         });
     };
     paused(1);
-    let mut shown = env::on("worker", &broker.url, &admin.queue);
-    shown.args(["--status"]);
-    let shown = env::spawn(shown).ended().expect(0).stdout;
-    assert!(shown.contains("consumers 0 (1 paused)"), "{shown}");
     busy.signal(Signal::TERM);
     assert!(busy.ended().expect(0).bodies("received").is_empty());
     paused(0);

@@ -187,9 +187,11 @@ fn a_reader_that_exits_with_the_worker_requeues_no_finished_task() {
 
 #[test]
 fn admin_commands_can_be_interrupted_while_connecting() {
-    for what in ["--status", "--list-dead", "--replay-dead"] {
+    for what in ["status", "dead list", "dead replay"] {
         let mut command = env::command("worker");
-        command.args(["-u", "amqp://localhost:1", what]);
+        command
+            .args(["-u", "amqp://localhost:1"])
+            .args(what.split(' '));
         let mut looking = env::spawn(command);
         looking.message("retrying");
         looking.stopped().expect(130);

@@ -73,7 +73,7 @@ fn a_cancelled_command_that_exits_with_0_is_not_done() {
     env::new_task(broker, &admin.queue, &["--id", "job", "x"]).expect(0);
     worker.message("trapping");
     let mut cancel = env::on("worker", &broker.url, &admin.queue);
-    cancel.args(["--cancel", "job"]);
+    cancel.args(["cancel", "job"]);
     spawn(cancel).ended().expect(0);
     admin.wait_for_unsettled(broker, 0);
     let worker = worker.stopped().expect(0);

@@ -125,7 +125,7 @@ fn a_cancellation_that_nobody_announces_is_noticed_while_a_peer_watches() {
     broker.add_users([(user.as_str(), "secret", [r"\.cancelled$", &write, "^$"])]);
     let url = broker.url_with(&format!("{user}:secret"), "");
     let mut cancel = env::on("worker", &url, &admin.queue);
-    cancel.args(["--cancel", "unwanted"]);
+    cancel.args(["cancel", "unwanted"]);
     env::spawn(cancel).ended().expect(0);
     broker.delete_users([user.as_str()]);
 

@@ -1,4 +1,4 @@
-//! `worker cancel`, and the flags `--cancel` and `--cancel-batch`.
+//! `worker cancel`: stores a cancellation, and shows the tasks that it has terminated.
 
 mod id_list;
 
@@ -25,15 +25,6 @@ pub enum CancelTarget {
     Bodies(Vec<Vec<u8>>),
 }
 
-/// How the user has asked for the cancellation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CancelSyntax {
-    Subcommand,
-    /// The flag `--cancel` or `--cancel-batch`. Terminated tasks are then listed on stderr, because
-    /// scripts rely on what these flags print to stdout.
-    Flag,
-}
-
 /// A cancellation that is ready to be stored, with the words and JSON fields that report it.
 struct Cancellation {
     tasks: Cancelled,
@@ -44,16 +35,11 @@ struct Cancellation {
 impl Cancellation {
     /// Builds the cancellation of `target`. Reads the IDs on stdin if `target` asks for them, and warns of IDs that
     /// look mistaken.
-    fn new(
-        config: &Config,
-        target: CancelTarget,
-        syntax: CancelSyntax,
-        report: &Report,
-    ) -> Result<Self, Fault> {
+    fn new(config: &Config, target: CancelTarget, report: &Report) -> Result<Self, Fault> {
         Ok(match target {
             CancelTarget::Ids(arguments) => {
                 let ids = collect_ids(config, arguments)?;
-                warn_of_batch_id(&ids, syntax, report);
+                warn_of_batch_id(&ids, report);
                 warn_of_embedded_id(&ids, report);
 
                 Self {
@@ -85,17 +71,12 @@ pub fn is_batch_id(text: &str) -> bool {
 }
 
 /// Stores a cancellation of `target` in the broker, and reports the running tasks that workers terminated as a result.
-pub(super) fn run(
-    config: &Config,
-    target: CancelTarget,
-    syntax: CancelSyntax,
-    report: &mut Report,
-) -> Result<(), Fault> {
+pub(super) fn run(config: &Config, target: CancelTarget, report: &mut Report) -> Result<(), Fault> {
     let Cancellation {
         tasks,
         subject,
         fields,
-    } = Cancellation::new(config, target, syntax, report)?;
+    } = Cancellation::new(config, target, report)?;
     if tasks == Cancelled::Ids(Vec::new()) {
         // There is nothing to store, but a missing queue is still an error.
         config.connect(report, |connection| config.existing_queue(&connection))?;
@@ -119,7 +100,7 @@ pub(super) fn run(
     }
 
     let terminated_count = match &survey {
-        Some(survey) => report_replies(survey, syntax, report),
+        Some(survey) => report_replies(survey, report),
         None => 0,
     };
     if terminated_count == 0 {
@@ -234,21 +215,16 @@ fn warn_of_embedded_id(ids: &IdList, report: &Report) {
     }
 }
 
-fn warn_of_batch_id(ids: &IdList, syntax: CancelSyntax, report: &Report) {
-    let option = match syntax {
-        CancelSyntax::Subcommand => "--batch",
-        CancelSyntax::Flag => "--cancel-batch",
-    };
-
+fn warn_of_batch_id(ids: &IdList, report: &Report) {
     if let Some(batch) = ids.spellings.iter().find(|id| is_batch_id(id)) {
         report.warn(&format!(
-            "`{batch}` looks like a batch ID; {option} cancels all tasks of a batch"
+            "`{batch}` looks like a batch ID; --batch cancels all tasks of a batch"
         ));
     }
 }
 
 /// Prints the tasks that the workers, in their replies, report as terminated. Returns the number of those tasks.
-fn report_replies(survey: &Survey, syntax: CancelSyntax, report: &mut Report) -> usize {
+fn report_replies(survey: &Survey, report: &mut Report) -> usize {
     let mut count = 0;
     for reply in &survey.replies {
         let worker = &reply.status;
@@ -261,10 +237,7 @@ fn report_replies(survey: &Survey, syntax: CancelSyntax, report: &mut Report) ->
             );
             let fields =
                 json!({ "id": task.id, "body": task.body, "host": worker.host, "pid": worker.pid });
-            match syntax {
-                CancelSyntax::Subcommand => report.event("terminated", || Some(line), || fields),
-                CancelSyntax::Flag => report.note(&line),
-            }
+            report.event("terminated", || Some(line), || fields);
             count += 1;
         }
     }

@@ -313,7 +313,7 @@ fn count_dead(
 }
 
 /// Returns the counts of the work queue. Fails if the queue does not exist.
-pub fn work_queue(connection: &Connection, name: &QueueName) -> Result<Declared, Fault> {
+fn work_queue(connection: &Connection, name: &QueueName) -> Result<Declared, Fault> {
     verify_zeros(connection, name, unverified_work_queue(connection, name)?)
 }
 
@@ -325,14 +325,4 @@ fn unverified_work_queue(connection: &Connection, name: &QueueName) -> Result<De
         );
         Fault::new(Kind::Queue, text)
     })
-}
-
-/// Returns the number of workers that have registered as paused, or 0 if the broker refuses or cannot provide the
-/// count.
-pub fn paused_workers(connection: &Connection, work: &QueueName) -> Result<u32, Fault> {
-    match inspect_briefly(connection, &Auxiliary::Paused.name(work)) {
-        Ok(found) => Ok(found.unwrap_or_default().consumers),
-        Err(_) if connection.is_alive() => Ok(0),
-        Err(fault) => Err(fault),
-    }
 }

@@ -21,7 +21,7 @@ mod remark;
 mod snapshot;
 
 pub use count::Count;
-pub use counter::{JobQueues, paused_workers, work_queue};
+pub use counter::JobQueues;
 pub(crate) use delay_index::{HOLD_NOTICE, MARKER_PREFIX};
 pub(crate) use delay_queues::DelayQueues;
 pub use delays::DelayFinder;

@@ -214,9 +214,7 @@ fn prepare_config(
     let interrupt = on_signal(SignalEscalation::FIRST, || {})?;
 
     let management = match action {
-        AdminAction::StatusLine(_) | AdminAction::Status(_) | AdminAction::Wait(_) => {
-            Address::given(args.management())?
-        }
+        AdminAction::Status(_) | AdminAction::Wait(_) => Address::given(args.management())?,
         _ => None,
     };
 

@@ -1,6 +1,6 @@
 //! The command line of `worker`: the options of a worker, or a subcommand.
 
-use super::admin_args::{AdminCommand, AdminFlags};
+use super::admin_args::AdminCommand;
 use super::broker_args::BrokerArgs;
 use super::{guesses, help_subcommand};
 use crate::consume::{HOST_LIST_TIP, WorkerArgs};
@@ -9,7 +9,6 @@ use clap::builder::Resettable;
 use clap::{Command, CommandFactory as _, Parser, Subcommand};
 use std::ffi::OsString;
 use work_queue::cli::{CommandLine, Common};
-use wq_admin::AdminAction;
 use wq_job::lookup::is_job;
 use wq_options::GivenOption;
 use wq_queue::queues::QueueName;
@@ -46,9 +45,6 @@ pub struct EntryArgs {
 
     #[command(flatten)]
     pub(super) worker: WorkerArgs,
-
-    #[command(flatten)]
-    admin_flags: AdminFlags,
 
     /// Select a job of `worker run`; `last` is this directory's latest job
     ///
@@ -192,8 +188,7 @@ impl CommandLine for EntryArgs {
     }
 
     fn runs_commands(&self) -> bool {
-        let joins =
-            self.job.is_some() && self.subcommand.is_none() && self.admin_action().is_none();
+        let joins = self.job.is_some() && self.subcommand.is_none();
         joins || self.worker.has_command() || matches!(self.subcommand, Some(WorkerCommand::Run(_)))
     }
 }
@@ -230,7 +225,6 @@ impl EntryArgs {
             _ if self.given.iter().any(|option| option.name == "queue") => {
                 "--job cannot be used with --queue, because it selects the job's queue"
             }
-            None if self.admin_action().is_some() => return None,
             None if self.worker.has_command() => {
                 "--job runs the job's own command, so it takes no COMMAND"
             }
@@ -240,19 +234,11 @@ impl EntryArgs {
         Some(text.to_owned())
     }
 
-    /// Returns the administrative command, whether it was given as a subcommand or as a flag.
-    pub(super) fn admin_action(&self) -> Option<AdminAction> {
-        match &self.subcommand {
-            Some(WorkerCommand::Admin(subcommand)) => Some(subcommand.clone().into_action()),
-            _ => self.admin_flags.action(),
-        }
-    }
-
-    /// Returns the value of `--management`, whether it was given to a subcommand or with a flag.
+    /// Returns the value of a subcommand's `--management`.
     pub(super) fn management(&self) -> Option<String> {
         match &self.subcommand {
             Some(WorkerCommand::Admin(subcommand)) => subcommand.management(),
-            _ => self.admin_flags.management.clone(),
+            _ => None,
         }
     }
 }

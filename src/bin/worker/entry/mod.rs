@@ -43,14 +43,11 @@ pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
         inherited::keep_owner_access();
     }
 
-    if let Some(WorkerCommand::Run(run)) = &args.subcommand {
-        return run::run(run, &args.worker.common, report);
-    }
-    if let Some(action) = args.admin_action() {
-        return administer(action, args, report);
-    }
-
     match &args.subcommand {
+        Some(WorkerCommand::Run(run)) => run::run(run, &args.worker.common, report),
+        Some(WorkerCommand::Admin(subcommand)) => {
+            administer(subcommand.clone().into_action(), args, report)
+        }
         Some(WorkerCommand::Jobs(jobs_args)) => {
             let common = &args.worker.common;
             let Some(name) = &args.job else {
@@ -61,7 +58,7 @@ pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
         }
         Some(WorkerCommand::Broker(args)) => wq_private_broker::run(args.action(), report),
         // Without a subcommand, this process is a worker.
-        _ => {
+        None => {
             if let Some(name) = &args.job {
                 refusals::check_options(&args.given)?;
                 return run::join(name, &args.given, &args.worker.common, report);

@@ -36,7 +36,7 @@ fn only_copies_of_one_letter_are_listed_and_replayed_once() {
     );
     // Equal letters without an ID are different tasks.
     admin.publish_to(&dead, &["d"; 2]);
-    let listed = worker(&admin, &["--list-dead"]).expect(0);
+    let listed = worker(&admin, &["dead", "list"]).expect(0);
     let listed = listed.says("note: 7 dead letters in queue");
     for (line, times) in [
         (" same (×2) after 1 attempt", 1),
@@ -45,7 +45,7 @@ fn only_copies_of_one_letter_are_listed_and_replayed_once() {
     ] {
         assert_eq!(listed.stdout.matches(line).count(), times, "{listed}");
     }
-    let json = worker(&admin, &["--list-dead", "--log-format", "json"]);
+    let json = worker(&admin, &["dead", "list", "--log-format", "json"]);
     let json = json.expect(0);
     let repeated: Vec<_> = json
         .events("dead_letter")
@@ -53,7 +53,7 @@ fn only_copies_of_one_letter_are_listed_and_replayed_once() {
         .map(|letter| letter["repeated"].clone())
         .collect();
     assert_eq!(repeated, [false, true, false, false, false, false, false]);
-    let replayed = worker(&admin, &["--replay-dead"]).expect(0);
+    let replayed = worker(&admin, &["dead", "replay"]).expect(0);
     replayed
         .says("6 of 7 dead letters sent")
         .says("1 removed as duplicates");
@@ -125,7 +125,7 @@ fn a_listing_requeues_many_letters_in_order() {
     for queue_type in ["classic", "quorum"] {
         let admin = with_many_dead_letters(queue_type, 3_500);
         for _ in 0..2 {
-            let listed = worker(&admin, &["--list-dead"]).expect(0);
+            let listed = worker(&admin, &["dead", "list"]).expect(0);
             let lines = listed.stdout.lines();
             let bodies: Vec<&str> = lines.filter_map(|line| line.strip_prefix("    ")).collect();
             assert_same(bodies.join("\n").as_bytes(), numbered(3_500).trim_end());
@@ -134,7 +134,7 @@ fn a_listing_requeues_many_letters_in_order() {
         // An interrupted listing requeues the letters too.
         let interrupted = env::wait_for("a signal before the listing ends", || {
             let mut listing = env::on("worker", &env::shared().url, &admin.queue);
-            listing.args(["--list-dead", "--log-format", "json"]);
+            listing.args(["dead", "list", "--log-format", "json"]);
             let mut listing = env::spawn(listing);
             listing.event("dead_letter");
             listing.signal(Signal::INT);
@@ -221,7 +221,7 @@ fn listing_counts_towards_no_delivery_limit() {
     let admin = with_many_dead_letters("quorum", 2);
     // One more than the limit that the queue has by default.
     for _ in 0..21 {
-        worker(&admin, &["--list-dead", "--id", "none"]).expect(1);
+        worker(&admin, &["dead", "list", "--id", "none"]).expect(1);
     }
     admin.wait_for_ready_in(&format!("{}.dead", admin.queue), 2);
 }
@@ -230,18 +230,18 @@ fn listing_counts_towards_no_delivery_limit() {
 fn dropping_requires_confirmation() {
     let admin = with_dead_letters("dropped", &[("1", "a"), ("2", "b"), ("3", "c")]);
     let dead = format!("{}.dead", admin.queue);
-    let asked = worker(&admin, &["--drop-dead"]).expect(1);
+    let asked = worker(&admin, &["dead", "drop"]).expect(1);
     asked.says(&format!(
         "3 dead letters in queue `{dead}` would be discarded; to confirm, add --yes"
     ));
     admin.wait_for_ready_in(&dead, 3);
-    worker(&admin, &["--drop-dead", "--yes", "--id", "none"])
+    worker(&admin, &["dead", "drop", "--yes", "--id", "none"])
         .expect(1)
         .says("has the ID `none`");
-    let one = worker(&admin, &["--drop-dead", "--yes", "--id", "2"]).expect(0);
+    let one = worker(&admin, &["dead", "drop", "--yes", "--id", "2"]).expect(0);
     assert_eq!(one.stdout, " [x] Discarded b\n");
     admin.wait_for_ready_in(&dead, 2);
-    let rest = worker(&admin, &["--drop-dead", "--yes", "--log-format", "json"]).expect(0);
+    let rest = worker(&admin, &["dead", "drop", "--yes", "--log-format", "json"]).expect(0);
     assert_eq!(rest.bodies("discarded"), ["a", "c"]);
     admin.expect_empty(&dead);
 }
@@ -255,7 +255,7 @@ fn a_replay_waits_for_room_until_ctrl_c() {
     admin.publish_to(&dead, &["second"]);
     let replay = || {
         let mut worker = env::on("worker", &env::shared().url, &admin.queue);
-        worker.args(["--no-declare", "--replay-dead"]);
+        worker.args(["--no-declare", "dead", "replay"]);
         let mut worker = env::spawn(worker);
         worker.message("full");
         worker
@@ -275,9 +275,9 @@ fn a_replay_waits_for_room_until_ctrl_c() {
 fn a_missing_queue_is_not_reported_as_empty() {
     let admin = Admin::new(env::shared(), "nosuch");
     for option in [
-        &["--list-dead"][..],
-        &["--replay-dead"],
-        &["--drop-dead", "--yes"],
+        &["dead", "list"][..],
+        &["dead", "replay"],
+        &["dead", "drop", "--yes"],
     ] {
         let expected = format!(
             "there is neither a queue `{0}` nor a queue `{0}.dead`",
@@ -285,11 +285,11 @@ fn a_missing_queue_is_not_reported_as_empty() {
         );
         worker(&admin, option).expect(73).says(&expected);
     }
-    worker(&admin, &["--status"])
+    worker(&admin, &["status"])
         .expect(73)
         .says("does not exist");
     admin.declare();
-    worker(&admin, &["--list-dead"])
+    worker(&admin, &["dead", "list"])
         .expect(0)
         .says("0 dead letters");
 }

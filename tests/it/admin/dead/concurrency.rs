@@ -56,7 +56,6 @@ fn no_command_presents_a_part_of_the_letters_as_all() {
         let holder = hold_letters(&admin);
         let status = run(&admin, "status --log-format json").expect(0);
         assert!(status.events("status")[0]["dead"].is_null(), "{status}");
-        run(&admin, "--status").expect(0).says("may be more");
         run(&admin, "delete --yes")
             .expect(1)
             .says("another program is reading");

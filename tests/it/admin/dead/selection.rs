@@ -36,10 +36,6 @@ fn causes_that_differ_only_by_the_task_are_one() {
         panic!("{selected}")
     };
     assert_eq!(cause["example"], "full");
-    assert_eq!(
-        run(&admin, "dead list").stdout,
-        run(&admin, "--list-dead").stdout
-    );
 }
 
 #[test]

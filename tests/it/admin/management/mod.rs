@@ -1,4 +1,4 @@
-//! `worker --status --management URL`: the counts that AMQP does not report.
+//! `worker status --management URL`: the counts that AMQP does not report.
 
 /// A real broker's API.
 mod real;
@@ -9,10 +9,10 @@ mod responses;
 use crate::env::{self, Broker};
 use std::process::Command;
 
-/// Builds a `worker --status` command for `queue`.
+/// Builds a `worker status` command for `queue`.
 fn status(broker: &Broker, queue: &str, arguments: &[&str]) -> Command {
     let mut worker = env::on("worker", &broker.url, queue);
-    worker.args(["--status"]);
+    worker.args(["status"]);
     worker.args(arguments);
     worker
 }

@@ -30,7 +30,7 @@ fn a_task_that_cannot_leave_its_delay_queue_is_counted(broker: &Broker, http: &s
     admin.wait_for_ready_in(&delay_queue, 0);
     wait_until("the API to count the task", || {
         let found = spawn(status(broker, queue, &["--management", http])).ended();
-        let is_counted = found.stdout.contains("ready 0") && found.stdout.contains("delayed 1");
+        let is_counted = found.stdout.contains("waiting 0") && found.stdout.contains("delayed 1");
         is_counted.then_some(()).ok_or(found)
     });
     broker.clear_policy(queue);
@@ -48,12 +48,11 @@ fn a_held_task_is_counted(broker: &Broker, http: &str, https: &str, ca: &str) {
         );
         admin.publish(&["1.", "2.", "3."]);
         worker.event("received");
-        let line =
-            format!("queue {queue}: ready 1, unacknowledged 2, consumers 1, delayed 0, dead 0\n");
+        let line = "\nwaiting 2, running 1, delayed 0, dead 0, unacknowledged 2\n";
         // A quorum queue updates its counts with a delay.
-        wait_until(&line, || {
+        wait_until(line, || {
             let found = spawn(status(broker, queue, &["--management", http])).ended();
-            if found.stdout == line {
+            if found.stdout.contains(line) {
                 return Ok(());
             }
             // Poll slowly, because each connection adds load to the API.
@@ -68,12 +67,13 @@ fn a_held_task_is_counted(broker: &Broker, http: &str, https: &str, ca: &str) {
             status(broker, queue, &["--management", &slash]),
             by_variable,
         ] {
-            assert_eq!(run_cleanly(command).stdout, line);
+            let ended = run_cleanly(command);
+            assert!(ended.stdout.contains(line), "{ended}");
         }
         let json = ["--management", http, "--log-format", "json"];
         let event = &run_cleanly(status(broker, queue, &json)).events("status")[0];
         assert_eq!(
-            (&event["ready"], &event["unacknowledged"]),
+            (&event["running"], &event["unacknowledged"]),
             (&1.into(), &2.into())
         );
         let event = &run_cleanly(status(broker, queue, &json[2..])).events("status")[0];
@@ -114,7 +114,7 @@ fn queues_of_any_name_are_found(broker: &Broker, http: &str) {
         // The API's counts for a quorum queue lag by seconds.
         wait_until("all to be counted", || {
             let ended = run_cleanly(status(&inside, queue, &["--management", http]));
-            let expected = "ready 1, unacknowledged 0, consumers 0, delayed 2, ";
+            let expected = "waiting 1, running 0, delayed 2, dead 0, unacknowledged 0";
             if ended.stdout.contains(expected) {
                 return Ok(());
             }
@@ -142,7 +142,7 @@ fn explains_missing_permissions(broker: &Broker, http: &str) {
         let url = http.replace("//", &format!("//{credentials}@"));
         let ended = spawn(status(broker, &admin.queue, &["--management", &url])).ended();
         assert!(!ended.stderr.contains("hunter2"), "{ended}");
-        assert!(ended.stdout.contains(": ready 0, consumers 0, "), "{ended}");
+        assert!(ended.stdout.contains("waiting 0, running 0, "), "{ended}");
         ended.expect(0).says(NOT_SHOWN)
     };
     broker.add_users([("plain", "hunter2", [".*"; 3])]);

@@ -35,8 +35,8 @@ fn silence(_: u32, mut socket: TcpStream) {
 fn expect_failure(queue: &str, server: &Http) -> Ended {
     let command = status(env::shared(), queue, &["--management", &url(server)]);
     let (ended, peak) = spawn(command).ended_with_peak();
-    let line = format!("queue {queue}: ready 0, consumers 0, retries 0, dead 0\n");
-    assert_eq!(ended.stdout, line, "{ended}");
+    let counts = "\nwaiting 0, running 0, delayed 0, dead 0\n";
+    assert!(ended.stdout.contains(counts), "{ended}");
     assert_eq!(ended.stderr.matches(NOT_SHOWN).count(), 1, "{ended}");
     assert_eq!(ended.stderr.lines().count(), 1, "{ended}");
     assert!(!ended.stderr.contains(PASSWORD), "{ended}");
@@ -217,11 +217,11 @@ fn invalid_url_fails_immediately() {
     let ended = ended.expect(78);
     assert!(!ended.stderr.contains(PASSWORD), "{ended}");
     ended.says("the URL of the management API cannot be used");
-    // The variable may be set globally, but only `--status` reads it.
+    // The variable may be set globally, but only `status` and `wait` read it.
     let admin = admin("no-status");
     let mut worker = env::on("worker", &env::shared().url, &admin.queue);
     worker
-        .arg("--list-dead")
+        .args(["dead", "list"])
         .env("AMQP_MANAGEMENT_URL", "nonsense");
     spawn(worker).ended().expect(0);
 }

@@ -45,7 +45,7 @@ fn expect_cancellation_and_dead_letter(limits: &str) {
     let (tenant, job) = Tenant::new();
     job.send(&["--id", "j", "unwanted"]);
     job.send(&["bad"]);
-    job.run(&["--cancel", "j"]).expect(0);
+    job.run(&["cancel", "j"]).expect(0);
     tenant.limit_user(limits);
     let ended = job
         .run(&["--exit-when-empty", "--retries", "0", "--", "false"])
@@ -55,7 +55,7 @@ fn expect_cancellation_and_dead_letter(limits: &str) {
         "{ended}"
     );
     assert!(
-        job.run(&["--list-dead"])
+        job.run(&["dead", "list"])
             .expect(0)
             .stdout
             .contains(r#""bad""#)
@@ -72,7 +72,7 @@ fn a_worker_waits_for_a_free_channel_to_read_the_cancellations() {
     let (tenant, job) = Tenant::new();
     job.send(&["--id", "j", "unwanted"]);
     job.send(&["wanted"]);
-    job.run(&["--cancel", "j"]).expect(0);
+    job.run(&["cancel", "j"]).expect(0);
     tenant.limit_user(r#"{"max-channels":2}"#);
     let mut other_client = amiquip::Connection::insecure_open(&job.url).unwrap();
     let _channel = other_client.open_channel(None).unwrap();
@@ -124,7 +124,7 @@ fn cancellations_are_read_with_a_single_connection() {
     let (tenant, job) = Tenant::new();
     job.send(&["--id", "j", "unwanted"]);
     job.send(&["wanted"]);
-    job.run(&["--cancel", "j"]).expect(0);
+    job.run(&["cancel", "j"]).expect(0);
     tenant.limit_user(r#"{"max-connections":1}"#);
     assert_eq!(job.drain(), [["wanted"], ["unwanted"]]);
 }
@@ -141,7 +141,7 @@ fn all_workers_give_up_their_control_queues_for_retries_and_dead_letters() {
     job.send(&["bad"]);
     failing.message("queue limit is reached");
     env::wait_for("the dead letter", || {
-        job.run(&["--list-dead"])
+        job.run(&["dead", "list"])
             .stdout
             .contains(r#""bad""#)
             .then_some(())
@@ -160,7 +160,7 @@ fn a_long_queue_name_is_refused_only_where_a_derived_name_is_needed() {
     let send_and_wait = env::send_and_wait(broker, &job.queue, &["x"]);
     job.run(&["--max-tasks", "1", "--", "cat"]).expect(0);
     send_and_wait.ended().expect(0);
-    job.run(&["--status"]).expect(0);
+    job.run(&["status"]).expect(0);
     job.run(&["pause"]).expect(78).says("is too long");
     env::new_task(broker, &job.queue, &["--delay", "1s", "x"])
         .expect(78)

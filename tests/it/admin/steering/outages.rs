@@ -33,7 +33,7 @@ fn an_alarm_is_named_and_workers_keep_acknowledging() {
     job.await_workers(1);
     job.send(&["--each", "a", "b"]);
     broker.set_memory_alarm(true);
-    let cancel = job.start(&["--cancel", "other"]);
+    let cancel = job.start(&["cancel", "other"]);
     job.run(&["concurrency", "1"])
         .expect(75)
         .says("low on memory");

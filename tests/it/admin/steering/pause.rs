@@ -27,9 +27,8 @@ fn running_tasks_finish_and_no_other_starts_until_the_resume() {
     job.expect_paused(&["--", "true"]);
     job.expect_paused(&["--dot=1s"]);
     admin.wait_for_ready(2);
-    env::wait_for("--status to count the paused worker", || {
-        (job.run(&["--status"]).events("status")[0]["paused"] == 1).then_some(())
-    });
+    let status = &job.run(&["status"]).events("status")[0];
+    assert_eq!(status["workers"][0]["state"], "paused", "{status}");
     job.run(&["resume"]).expect(0);
     worker.event("resumed");
     worker.event("done");

@@ -221,9 +221,9 @@ fn worker_survives_deeply_nested_headers() {
         .expect(1);
     assert_eq!(ended.events("dead_lettered").len(), 1, "{ended}");
     assert_eq!(ended.stderr.matches("kept").count(), 2, "{ended}");
-    for action in ["--list-dead", "--replay-dead"] {
+    for action in ["list", "replay"] {
         let mut command = command("worker");
-        command.args(["-u", &broker.url, "-q", &admin.queue, action]);
+        command.args(["-u", &broker.url, "-q", &admin.queue, "dead", action]);
         spawn(command).ended().expect(0);
     }
     assert_eq!(admin.ready(), 1);

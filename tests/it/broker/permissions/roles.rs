@@ -115,7 +115,7 @@ fn a_job_with_every_feature_meets_no_refusal() {
     sender.succeeds("new_task --collect r");
 
     for line in [
-        "--status",
+        "status",
         "history",
         "history list",
         "dead",

@@ -1,7 +1,7 @@
 //! Permissions for workers and administration.
 
 use super::{Permissions, Users};
-use crate::env::{self, Admin, Version, spawn};
+use crate::env::{self, Admin, spawn};
 
 #[test]
 fn working() {
@@ -12,24 +12,11 @@ fn working() {
     admin.publish(&["1", "2"]);
     let declares = Permissions::of("worker", queue);
     let works = Permissions::of("worker --no-declare", queue);
-    let inspects = Permissions::of("worker --status", queue);
-    let users = Users::new(broker, &[declares.clone(), works.clone(), inspects.clone()]);
+    let users = Users::new(broker, &[declares.clone(), works.clone()]);
     let one = ["worker", "--dot", "1s", "--max-tasks", "1"];
     users.expect_minimal(&declares, queue, &one);
     users.expect_minimal(&works, queue, &[&one[..], &["--no-declare"]].concat());
     assert_eq!(admin.ready(), 0);
-
-    let status = ["worker", "--status"];
-    let version = broker.version();
-    if version >= Version(4, 2, 6) {
-        users.expect_minimal(&inspects, queue, &status);
-    } else {
-        let why = "everyone may ask whether a queue is there, so --status needs no permission";
-        env::report_skipped(version, why);
-        for enough in inspects.each_missing_one().iter().chain([&inspects]) {
-            users.run(enough, queue, &status).expect(0);
-        }
-    }
 }
 
 #[test]
@@ -44,9 +31,9 @@ fn retrying_listing_and_replaying() {
     admin.publish(&["x"]);
     let declares = Permissions::of("worker -- COMMAND", queue);
     let works = Permissions::of("worker --no-declare -- COMMAND", queue);
-    let lists = Permissions::of("worker --list-dead", queue);
-    let replays = Permissions::of("worker --replay-dead", queue);
-    let sends = Permissions::of("worker --replay-dead --no-declare", queue);
+    let lists = Permissions::of("worker dead", queue);
+    let replays = Permissions::of("worker dead replay", queue);
+    let sends = Permissions::of("worker dead replay --no-declare", queue);
     let users = Users::new(
         broker,
         &[
@@ -84,14 +71,14 @@ fn retrying_listing_and_replaying() {
 
     users.expect_minimal(&declares, queue, &fails(&[]));
     assert_eq!(admin.ready_in(&dead), 1);
-    users.expect_minimal(&lists, queue, &["worker", "--list-dead"]);
-    users.expect_minimal(&replays, queue, &["worker", "--replay-dead"]);
+    users.expect_minimal(&lists, queue, &["worker", "dead", "list"]);
+    users.expect_minimal(&replays, queue, &["worker", "dead", "replay"]);
     assert_eq!(admin.ready(), 1);
 
     // The queues exist now, so `--no-declare` works.
     users.expect_minimal(&works, queue, &fails(&["--no-declare"]));
     assert_eq!(admin.ready_in(&dead), 1);
-    let replay = ["worker", "--replay-dead", "--no-declare"];
+    let replay = ["worker", "dead", "replay", "--no-declare"];
     users.expect_minimal(&sends, queue, &replay);
     assert_eq!(admin.ready(), 1);
     admin.delete_queue(&delay);
@@ -105,11 +92,11 @@ fn cancelling_and_emptying() {
     let queue = admin.queue.as_str();
     admin.declare();
     admin.publish(&["x"]);
-    let cancels = Permissions::of("worker --cancel", queue);
-    let empties = Permissions::of("worker --empty", queue);
+    let cancels = Permissions::of("worker cancel", queue);
+    let empties = Permissions::of("worker purge", queue);
     let users = Users::new(broker, &[cancels.clone(), empties.clone()]);
-    users.expect_minimal(&cancels, queue, &["worker", "--cancel", "some"]);
-    users.expect_minimal(&empties, queue, &["worker", "--empty", "--yes"]);
+    users.expect_minimal(&cancels, queue, &["worker", "cancel", "some"]);
+    users.expect_minimal(&empties, queue, &["worker", "purge", "--yes"]);
     assert_eq!(admin.ready(), 0);
 }
 

@@ -91,17 +91,17 @@ fn lesson_11_a_backlog_can_be_watched() {
     send(broker, &admin.queue, &["1", "2"]);
     let status = |format: &str| {
         let mut command = env::on("worker", &broker.url, &admin.queue);
-        command.args(["--status", "--log-format", format]);
+        command.args(["status", "--log-format", format]);
         env::spawn(command).ended().expect(0)
     };
     let expected = format!(
-        "queue {}: ready 2, consumers 0, retries 0, dead 0\n",
+        "queue {}: no workers\nwaiting 2, running 0, delayed 0, dead 0\n",
         admin.queue
     );
-    assert_eq!(status("text").stdout, expected);
+    assert!(status("text").stdout.starts_with(&expected));
     let _worker = env::worker(broker, &admin.queue, &["--max-tasks", "9"]);
     admin.wait_for_ready(0);
     let event = &status("json").events("status")[0];
-    assert_eq!(event["consumers"], 1);
-    assert_eq!(event["ready"], 0);
+    assert_eq!(event["workers"].as_array().unwrap().len(), 1);
+    assert_eq!(event["waiting"], 0);
 }

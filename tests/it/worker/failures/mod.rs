@@ -25,6 +25,6 @@ fn run(broker: &Broker, queue: &str, options: &[&str], words: &[&str]) -> Ended 
 
 fn list(broker: &Broker, queue: &str) -> Vec<serde_json::Value> {
     let mut list = env::on("worker", &broker.url, queue);
-    list.args(["--list-dead", "--log-format", "json"]);
+    list.args(["dead", "list", "--log-format", "json"]);
     spawn(list).ended().expect(0).events("dead_letter")
 }

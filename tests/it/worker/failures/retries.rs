@@ -91,7 +91,7 @@ fn an_ok_exit_code_after_a_timeout_is_a_failure() {
 
 fn replay(broker: &Broker, queue: &str, options: &[&str]) -> Ended {
     let mut replay = env::on("worker", &broker.url, queue);
-    replay.args(["--replay-dead"]).args(options);
+    replay.args(["dead", "replay"]).args(options);
     spawn(replay).ended()
 }
 

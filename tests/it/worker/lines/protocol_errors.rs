@@ -134,7 +134,7 @@ fn cancelling_a_task_does_not_fail_the_next() {
     let admin = Admin::new(broker, "lines-cancel");
     let cancel = |id| {
         let mut command = env::on("worker", &broker.url, &admin.queue);
-        command.args(["--cancel", id]);
+        command.args(["cancel", id]);
         env::spawn(command).ended().expect(0);
     };
     env::new_task(broker, &admin.queue, &["--id", "long", "long"]).expect(0);

@@ -5,9 +5,7 @@ use super::history_options::{HistoryCommand, PeriodArgs};
 use clap::{Args, Subcommand, ValueHint};
 use std::ffi::OsString;
 use std::num::NonZeroU16;
-use wq_admin::{
-    AdminAction, CancelSyntax, CancelTarget, Consent, Refresh, Selection, Steering, Terminator,
-};
+use wq_admin::{AdminAction, CancelTarget, Consent, Refresh, Selection, Steering, Terminator};
 use wq_base::positive;
 use wq_observer::completion::core::OnUnknown;
 use wq_observer::requests::Target;
@@ -240,7 +238,7 @@ impl AdminCommand {
                 workers: target.workers,
             }),
             Self::Stop(TargetArgs { workers }) => AdminAction::Steer(Steering::Stop { workers }),
-            Self::Cancel(args) => AdminAction::Cancel(args.into_target(), CancelSyntax::Subcommand),
+            Self::Cancel(args) => AdminAction::Cancel(args.into_target()),
             Self::Dead { command, selection } => dead_action(command, selection),
             Self::History { command, period } => match command {
                 None => AdminAction::SummarizeHistory(period.into()),
@@ -293,7 +291,7 @@ impl CancelArgs {
     }
 }
 
-pub(super) fn consent(yes: bool) -> Consent {
+fn consent(yes: bool) -> Consent {
     if yes {
         Consent::Given
     } else {
@@ -301,10 +299,10 @@ pub(super) fn consent(yes: bool) -> Consent {
     }
 }
 
-pub(super) fn refresh(watch: bool) -> Refresh {
+fn refresh(watch: bool) -> Refresh {
     if watch { Refresh::Watch } else { Refresh::Once }
 }
 
-pub(super) fn task_id(text: &str) -> Result<String, String> {
+fn task_id(text: &str) -> Result<String, String> {
     text.parse().map(|ShortString(id)| id)
 }

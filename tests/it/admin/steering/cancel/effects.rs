@@ -46,7 +46,7 @@ fn cancelled_tasks_do_not_run_whether_ready_delayed_or_awaiting_retry() {
     let late = sent(broker, queue, &["--delay", "5m", "late"]);
     sent(broker, queue, &["second"]);
 
-    worker(broker, queue, &["--cancel", &first, &late, &failed])
+    worker(broker, queue, &["cancel", &first, &late, &failed])
         .expect(0)
         .says("recorded the cancellation of 3 task IDs");
     admin.wait_for_ready_in(&delay_queue, 2);
@@ -89,7 +89,7 @@ fn cancelling_terminates_a_running_task_and_notifies_its_sender() {
     // The event precedes the command, which a signal would end at once before its trap.
     env::wait_for("the trap", || trapped.read().pop());
     let started = Instant::now();
-    worker(broker, queue, &["--cancel", &id(&received)]).expect(0);
+    worker(broker, queue, &["cancel", &id(&received)]).expect(0);
     let result = &send_and_wait.ended().expect(1).events("result")[0];
     assert_eq!(result["outcome"], "cancelled");
     assert!(
@@ -119,10 +119,10 @@ fn the_command_printed_by_a_bulk_send_cancels_its_batch() {
     let hint = ended.stderr.lines().next().unwrap();
     let (_, hint) = hint.split_once("worker ").unwrap();
     let hint: Vec<&str> = hint.split(' ').collect();
-    assert_eq!(hint[..3], ["-q", queue, "--cancel-batch"]);
-    // Passing a batch ID to `--cancel` is an easy mistake, so it gets a hint.
-    let wrong = worker(broker, queue, &["--cancel", hint[3]]).expect(0);
-    wrong.says("looks like a batch ID; --cancel-batch");
+    assert_eq!(hint[..4], ["-q", queue, "cancel", "--batch"]);
+    // Passing a batch ID to `cancel` is an easy mistake, so it gets a hint.
+    let wrong = worker(broker, queue, &["cancel", hint[4]]).expect(0);
+    wrong.says("looks like a batch ID; --batch");
     worker(broker, queue, &hint[2..]).expect(0);
     for _ in 0..3000 {
         working.event("cancelled");
@@ -148,9 +148,9 @@ fn tasks_sent_or_replayed_after_a_cancellation_run() {
     ];
     worker(broker, queue, &options).expect(1);
     sent(broker, queue, &["--id", "job", "first"]);
-    worker(broker, queue, &["--cancel", "job", &letter]).expect(0);
+    worker(broker, queue, &["cancel", "job", &letter]).expect(0);
     sent(broker, queue, &["--id", "job", "second"]);
-    worker(broker, queue, &["--replay-dead"]).expect(0);
+    worker(broker, queue, &["dead", "replay"]).expect(0);
     assert_eq!(
         drain(broker, queue),
         [vec!["second", "letter"], vec!["first"]]

@@ -67,11 +67,11 @@ fn whatever_is_sent_right_after_the_command_runs() {
     ])
     .expect(1);
     // The first cancellation on a queue is slow anyway.
-    job.run(&["--cancel", "other"]).expect(0);
-    job.run(&["--cancel", "j"]).expect(0);
+    job.run(&["cancel", "other"]).expect(0);
+    job.run(&["cancel", "j"]).expect(0);
     job.send(&["--id", "j", "by-id"]);
-    job.run(&["--cancel-batch", batch]).expect(0);
-    job.run(&["--replay-dead"]).expect(0);
+    job.run(&["cancel", "--batch", batch]).expect(0);
+    job.run(&["dead", "replay"]).expect(0);
     job.run(&["cancel", "--body", "by-body"]).expect(0);
     job.send(&["by-body"]);
     assert_eq!(job.drain(), [vec!["by-id", "letter", "by-body"], vec![]]);
@@ -84,7 +84,7 @@ fn ids_come_from_both_arguments_and_stdin() {
         job.send(&["--id", id, id]);
     }
     let cancel_from = |path: &str| {
-        let mut command = job.command("worker", &["--cancel", "a", "-"]);
+        let mut command = job.command("worker", &["cancel", "a", "-"]);
         command.stdin(std::fs::File::open(path).unwrap());
         env::spawn(command).ended()
     };
