@@ -42,8 +42,8 @@ fn pause(config: &Config, report: &mut Report) -> Result<(), Fault> {
 
     if let Some(count @ 1..) = survey.as_ref().map(unconfirmed) {
         report.warn(&format!(
-            "{} did not confirm the pause and may keep taking tasks; a pause is ignored by older workers, other \
-             programs, and workers with --no-declare or without permission",
+            "{} did not confirm the pause and may keep taking tasks; a pause is ignored by other programs, and \
+             by workers with --no-declare or without permission",
             counted(count, "consumer")
         ));
     }
@@ -242,7 +242,7 @@ fn ensure_targets_reached(
     let needs_every_reply = targets.is_empty() || !targets.iter().all(Target::is_single_worker);
     if needs_every_reply && survey.unreached() > 0 {
         let text = format!(
-            "{} did not reply: these may be frozen or older workers, other programs, or workers with --no-declare or \
+            "{} did not reply: these may be frozen workers, other programs, or workers with --no-declare or \
              without permission",
             counted(survey.unreached(), "consumer")
         );

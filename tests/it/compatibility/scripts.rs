@@ -2,7 +2,7 @@
 
 use crate::env::indexes;
 use crate::env::{self, Shell, replay};
-use amiquip::{AmqpProperties, AmqpValue, Connection, FieldTable};
+use amiquip::{AmqpProperties, AmqpValue, Connection};
 use std::time::{Duration, SystemTime};
 
 #[test]
@@ -45,19 +45,6 @@ $ new_task --results night stale
 $ worker --exit-when-empty -- echo {}";
     replay(&mut shell, job);
     indexes::wait_for_expiry(shell.admin(), &[".results.probe"]);
-    replay(&mut shell, NEXT_JOB);
-}
-
-#[test]
-fn delete_removes_the_results_of_an_a530c8f_sender_that_came_second() {
-    let mut shell = Shell::new();
-    replay(&mut shell, "$ new_task --results one x");
-    let admin = shell.admin();
-    let results = indexes::name(admin, ".results.night");
-    let expires = ("x-expires".to_owned(), AmqpValue::LongLongInt(3_600_000));
-    admin.declare_with(&results, FieldTable::from([expires]));
-    admin.publish_to(&results, &["stale\n"]);
-    indexes::append_as_a530c8f(admin, &["night"]);
     replay(&mut shell, NEXT_JOB);
 }
 

@@ -174,9 +174,7 @@ fn rows(
     if lists_workers {
         let layout = Layout::Live { width, height };
         let room = (height / 2).saturating_sub(TABLE_OVERHEAD);
-        let workers = worker_rows(view, layout)
-            .into_iter()
-            .map(WorkerRow::with_alias);
+        let workers = worker_rows(view).into_iter().map(WorkerRow::with_alias);
         let table = worker_table(workers.collect(), layout, room, Style::new());
         // The table starts with a blank line.
         rows.extend(table.into_iter().skip(1));

@@ -111,7 +111,7 @@ pub(crate) fn address(worker: &WorkerStatus) -> String {
     format!("{}:{}", worker.host, worker.pid)
 }
 
-pub(crate) fn worker_rows<'a>(view: &View<'a>, layout: Layout) -> Vec<WorkerRow<'a>> {
+pub(crate) fn worker_rows<'a>(view: &View<'a>) -> Vec<WorkerRow<'a>> {
     let unresponsive = view.seen.unresponsive().iter().map(|last| WorkerRow {
         worker: &last.status,
         name: address(&last.status),
@@ -120,11 +120,7 @@ pub(crate) fn worker_rows<'a>(view: &View<'a>, layout: Layout) -> Vec<WorkerRow<
         reason: format!("last seen {} ago", compact(last.at.elapsed())),
     });
 
-    // Workers are not marked as `slow` in output to a pipe, because scripts expect the state `working`.
-    let typical = match layout {
-        Layout::Unlimited => None,
-        Layout::Scrolling { .. } | Layout::Live { .. } => TypicalSpeed::of(view.snapshot),
-    };
+    let typical = TypicalSpeed::of(view.snapshot);
     let replying = view.snapshot.workers.iter();
     unresponsive
         .chain(replying.map(|worker| WorkerRow::new(worker, typical)))

@@ -55,7 +55,7 @@ pub struct Record {
     pub places: Places,
     pub command: Vec<Word>,
     /// The worker's options.
-    #[serde(with = "options")]
+    #[serde(deserialize_with = "options::deserialize")]
     pub options: Vec<Word>,
     pub keep_order: bool,
     /// The absolute path of `--joblog`.

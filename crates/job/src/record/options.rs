@@ -1,25 +1,10 @@
-//! Stores a job's options so that no older release runs the job without one of them.
-//!
-//! Releases up to 0.8.0 drop the options that they do not know. They all know the flag `--stdin`, and refuse to run a job
-//! that gives it a value.
+//! Reads a job's stored options.
 
 use super::word::Word;
-use serde::{Deserialize as _, Deserializer, Serializer};
-use wq_options::name::{Name, is_one_of};
+use serde::{Deserialize as _, Deserializer};
 
-/// The options that release 0.7.0 lacks. `--basefile` and `--transferfile` come only with `--transfer`.
-const NEWER: [Name; 3] = [Name::ExtraFiles, Name::Force, Name::Transfer];
-
+/// Releases 0.9.0 to 1.2.0 stored this word, so that older releases would refuse the job.
 const BARRIER: &str = "--stdin=this-job-needs-worker-0.9.0";
-
-pub(crate) fn serialize<S: Serializer>(options: &[Word], serializer: S) -> Result<S::Ok, S::Error> {
-    let has_newer = options
-        .iter()
-        .any(|word| is_one_of(&word.to_option(), &NEWER));
-    let barrier = has_newer.then(|| Word::Text(BARRIER.to_owned()));
-
-    serializer.collect_seq(barrier.iter().chain(options))
-}
 
 pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
     deserializer: D,

@@ -156,8 +156,8 @@ impl Snapshot {
 
     /// Adds the silent workers that show only in the queues' consumer counts.
     fn count_other_silent_workers(&mut self) {
-        // Workers that are registered as paused but did not reply are silent too. A worker of an earlier release that
-        // pauses because of its host's load would otherwise be missed: it shows only as a consumer of `QUEUE.paused`.
+        // Workers that are registered as paused but did not reply are silent too. A paused worker that is frozen
+        // would otherwise be missed: it shows only as a consumer of `QUEUE.paused`.
         let inactive = self.total(|worker| u64::from(worker.state != WorkerState::Active));
         let paused_without_reply = self.paused.saturating_sub(inactive);
         self.silent = self.silent.max(paused_without_reply);
@@ -432,7 +432,7 @@ impl Snapshot {
         let consumers = counted(self.silent, "consumer");
         let causes = match self.alarm {
             Some(_) => "",
-            None => ": frozen, an earlier release, foreign or restricted",
+            None => ": frozen, foreign or restricted",
         };
         Some(format!("no reply from {consumers}{causes}"))
     }

@@ -22,11 +22,9 @@ pub struct WorkerStatus {
     pub stream_error: String,
     /// Whether the worker has no command and only simulates work.
     pub simulated: bool,
-    /// Whether the worker was started by something other than `worker run`. Always false from
-    /// releases without this field.
+    /// Whether the worker was started by something other than `worker run`.
     pub is_independent: bool,
-    /// Whether the worker was added with `worker --job`, and skips the tasks of a replaced list by itself. Always false
-    /// from releases without this field.
+    /// Whether the worker was added with `worker --job`, and skips the tasks of a replaced list by itself.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_added: bool,
     pub slots: u64,
@@ -36,11 +34,10 @@ pub struct WorkerStatus {
     pub rate_outage: String,
     /// The delays of the delay queues that the worker uses or may use.
     pub delays_ms: Vec<u64>,
-    /// For how much longer the broker may hold back delayed tasks because of an outage that this worker saw. It is sent
-    /// for readers of release 0.2.0; later releases use the `connection` field if that is present.
+    /// For how much longer the broker may hold back delayed tasks because of an outage that this worker saw. Readers
+    /// use it only while `connection` is missing.
     pub delays_held_ms: u64,
-    /// What the worker's connection shows about broker restarts. `None` while the worker is
-    /// disconnected, and from releases without this field.
+    /// What the worker's connection shows about broker restarts. `None` while the worker is disconnected.
     pub connection: Option<ConnectionReport>,
     pub dead_letter_queue: String,
     /// How many of the consumers that the broker counts on the work queue are this worker's.

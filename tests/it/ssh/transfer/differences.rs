@@ -207,16 +207,6 @@ fn the_workdir_of_parallel_is_accepted_or_explained() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn only_a_job_with_a_newer_option_is_stored_so_that_older_releases_refuse_it() {
-    let script = r#"barriers() { cat "$XDG_STATE_HOME"/work-queue/*/*/*/*.json | grep -c 'stdin=this-job-needs' || true; }
-        worker run --quiet --output {}.out touch {out} ::: a; barriers
-        run --quiet --retries 0 'test -e "$XDG_CACHE_HOME/fixed" # {}' ::: a 2> /dev/null || barriers
-        touch "$XDG_CACHE_HOME/fixed"; worker run --quiet --resume"#;
-    assert_eq!(stdout(script), "0\n1\n");
-}
-
-#[test]
 fn an_older_output_that_is_sent_by_name_stays_readable_under_its_own_name() {
     let script = "echo new > a; echo old > a.log
         run --quiet --force --tf {}.log --output {}.log 'cat {}.log {} > t; mv t {}.log' ::: a; cat a.log";

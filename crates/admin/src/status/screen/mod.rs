@@ -32,7 +32,7 @@ pub(crate) fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
             .map(|text| format!("{alert}! {text}{alert:#}")),
     );
 
-    let workers = worker_rows(view, layout);
+    let workers = worker_rows(view);
     match layout {
         Layout::Unlimited => {
             lines.extend(failure_lines(view, usize::MAX, usize::MAX));

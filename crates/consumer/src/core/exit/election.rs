@@ -42,7 +42,7 @@ const LATE_ROUND_TRIPS: u32 = 32;
 pub(crate) const DISTANT: Duration = Duration::from_millis(20);
 
 /// The bit of a watcher ID that says that the watcher (a worker that checks whether the job is finished) is far from
-/// the broker. Workers of earlier releases set this bit at random.
+/// the broker.
 const DISTANT_BIT: u64 = 1 << 63;
 
 /// The number of random low bits in a watcher ID, which ranks a worker in the election for `--until-done`.

@@ -37,8 +37,6 @@ impl Scratch {
 
         let prefix = format!("{PREFIX}{}-", short_name(machine.as_bytes()));
         remove_abandoned(&parent, &prefix);
-        // Release 0.8.0 has written the machine's name in full.
-        remove_abandoned(&parent, &format!("{PREFIX}{}-", machine.replace('/', "_")));
 
         loop {
             let path = parent.join(format!("{prefix}{}", short_name(Uuid::now_v7().as_bytes())));

@@ -5,8 +5,8 @@
 //! causes at most a warning, and the indexes are deleted to make room when `max-queues` is reached. If such a deletion
 //! hides delayed tasks from `worker wait`, the process that deletes the index prints a warning.
 //!
-//! An index has no expiry, for two reasons: it could expire before the queues that it lists, and release a530c8f can
-//! write only to an index without an expiry. The collector of the last results deletes the index of results.
+//! An index has no expiry, because it could expire before the queues that it lists. The collector of the last results
+//! deletes the index of results.
 
 mod optional;
 mod writer;

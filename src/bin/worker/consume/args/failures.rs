@@ -32,7 +32,7 @@ pub struct FailureArgs {
     on_failure: OnFailure,
 
     /// Retry a failed task up to N times
-    #[arg(long, alias = "retry", value_name = "N", default_value = "3")]
+    #[arg(long, value_name = "N", default_value = "3")]
     pub(super) retries: u32,
 
     /// Wait DUR before the first retry; the delay doubles with each further retry

@@ -1,7 +1,7 @@
 //! Decides how the command is read: directly or by a shell, and with which placeholders.
 //!
 //! A command runs without a shell whenever it can, and `{1}` is a placeholder only where it has to be one; elsewhere it
-//! stays plain text. Users' scripts rely on both rules.
+//! stays plain text.
 
 use super::advice::PERL_TIP;
 use crate::consume::CommandArgs;

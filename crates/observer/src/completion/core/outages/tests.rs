@@ -159,15 +159,15 @@ fn a_queue_of_senders_holds_nothing_only_if_its_delay_outlasts_the_outage() {
 }
 
 #[test]
-fn the_outage_of_an_earlier_release_is_refuted_only_by_an_older_connection() {
-    let earlier = WorkerStatus {
-        id: "earlier".to_owned(),
+fn the_outage_of_a_disconnected_worker_is_refuted_only_by_an_older_connection() {
+    let disconnected = WorkerStatus {
+        id: "disconnected".to_owned(),
         uptime_ms: 60_000,
-        delays_held_ms: 175_000,
+        delays_held_ms: 365_000,
         ..WorkerStatus::default()
     };
-    let with_peer = |seconds| late_observer(&[earlier.clone(), connected_for(seconds)]);
-    assert_eq!(with_peer(59), Some(at(475)));
+    let with_peer = |seconds| late_observer(&[disconnected.clone(), connected_for(seconds)]);
+    assert_eq!(with_peer(59), Some(at(485)));
     assert_eq!(with_peer(61), None);
 }
 
