@@ -7,8 +7,9 @@
 use crate::task::{Task, headers};
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
+use siphasher::sip::SipHasher13;
 use std::borrow::Cow;
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::hash::Hasher as _;
 use uuid::Uuid;
 
 pub const VERSION: u32 = 1;
@@ -232,7 +233,7 @@ impl<'a> Attempt<'a> {
     pub fn task_number(&self) -> u128 {
         let key = self.key.as_deref().unwrap_or(&self.id);
         Uuid::try_parse(key).map_or_else(
-            |_| u128::from(stable_hash(key)) << BATCH_BITS,
+            |_| u128::from(SipHasher13::new().hash(key.as_bytes())) << BATCH_BITS,
             |uuid| uuid.as_u128(),
         )
     }
@@ -361,15 +362,32 @@ fn short_digest(body: &[u8]) -> String {
     format!("{:016x}", u64::from_be_bytes(first))
 }
 
-/// Hashes the parts of `task` that stay the same in all its retries and replays.
+/// Hashes the parts of `task` that stay the same in all its retries and replays. The result is stored, so the hashed
+/// bytes are spelled out: the standard library may change those of its `Hash` implementations.
 fn fingerprint(task: &Task) -> String {
-    let properties = &task.properties;
-    let origin = (properties.timestamp(), properties.correlation_id());
-    format!("{:016x}", stable_hash((task.id(), origin, &task.body)))
-}
+    const END_OF_TEXT: &[u8] = &[0xff];
+    let number = u64::to_le_bytes;
+    let mut hasher = SipHasher13::new();
 
-fn stable_hash(value: impl std::hash::Hash) -> u64 {
-    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
+    hasher.write(task.id().as_bytes());
+    hasher.write(END_OF_TEXT);
+
+    let timestamp = task.properties.timestamp();
+    hasher.write(&number(timestamp.is_some().into()));
+    if let Some(seconds) = timestamp {
+        hasher.write(&number(seconds));
+    }
+
+    let correlation_id = task.properties.correlation_id();
+    hasher.write(&number(correlation_id.is_some().into()));
+    if let Some(id) = correlation_id {
+        hasher.write(id.as_bytes());
+        hasher.write(END_OF_TEXT);
+    }
+
+    hasher.write(&number(task.body.len() as u64));
+    hasher.write(&task.body);
+    format!("{:016x}", hasher.finish())
 }
 
 fn decode<'a, T: Deserialize<'a>>(line: &'a [u8]) -> Option<T> {
@@ -384,4 +402,28 @@ pub fn push_line(message: &mut Vec<u8>, record: &impl Serialize) {
     // Serializing plain structs to memory cannot fail.
     let _ = serde_json::to_writer(&mut *message, record);
     message.push(b'\n');
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use wq_amqp::Properties;
+
+    /// These values are those of release 1.2.0.
+    #[test]
+    fn the_stored_fingerprint_of_a_task_never_changes() {
+        let task = |properties| Task {
+            body: "video.mp4".into(),
+            properties,
+        };
+        let complete = Properties::persistent()
+            .with_id("one".to_owned())
+            .with_timestamp(1_800_000_000)
+            .with_correlation_id("request".to_owned());
+
+        let fingerprints = [Properties::persistent(), complete]
+            .map(task)
+            .map(|task| fingerprint(&task));
+        assert_eq!(fingerprints, ["507bbc410d37d10f", "4318341ba7dc0835"]);
+    }
 }
