@@ -1,7 +1,8 @@
 """Calls of one line with `--resume`, between which files change, a link moves on, and single inputs are run by hand.
 
-Rule 12: a call with exit code 0 and no warning has skipped only what had succeeded in this directory, and has
-repeated nothing that had finished. A warning excuses the files that its call has skipped, because it comes only once.
+Rule 12: a call with exit code 0 and no warning has skipped only what had succeeded in this directory. If all
+calls go through the link, it has also repeated nothing that had finished. A warning excuses the files that its call has
+skipped, because it comes only once.
 
 Some calls end with TERM to all their processes. limits.md promises that no input then counts as done if its handler
 exits with 143, or if the run has noticed the signal in time. Otherwise an input whose handler has run may count as
@@ -76,6 +77,7 @@ class CallsInDirectories(Run):
         self.environment |= {"AMQP_URL": site.url, "XDG_STATE_HOME": str(self.folder / "state")}
         self.link, self.directory, self.versions = self.folder / "latest", None, 0
         self.excused, self.finished = set(), set()
+        self.keeps_to_link = self.random.random() < 0.5
 
     def write(self, name):
         self.versions += 1
@@ -117,7 +119,7 @@ class CallsInDirectories(Run):
         if stop is Stop.NOTICED:
             (self.folder / "hold").touch()
 
-        directory = self.link if self.random.random() < 0.8 else self.directory
+        directory = self.link if self.keeps_to_link or self.random.random() < 0.8 else self.directory
         words = ["run", *self.options, "-j", "2", *options, "sh", "-c", SCRIPT, self.folder, ":::", *inputs]
         starts, environment = len(self.lines("started")), self.environment | {"PWD": str(directory)}
         with (self.folder / "errors").open("a") as errors:
@@ -174,7 +176,7 @@ class CallsInDirectories(Run):
         if code == 0 and "warning:" not in errors:
             if skipped := listed - succeeded - self.excused:
                 self.wrong(f"these versions were skipped without a warning: {sorted(skipped)[:3]}")
-            if repeated := started & self.finished:
+            if self.keeps_to_link and (repeated := started & self.finished):
                 self.wrong(f"these versions were repeated without a warning: {sorted(repeated)[:3]}")
             self.figures.update(silent_calls=1)
         elif code and not stop:

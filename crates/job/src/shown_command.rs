@@ -23,8 +23,3 @@ pub fn or_placeholder(command: &[Word]) -> String {
 pub fn after_colon(command: &[Word]) -> String {
     shown(command).map_or_else(String::new, |command| format!(": {command}"))
 }
-
-/// Returns `command` in parentheses after a space, or nothing unless stderr is a terminal.
-pub fn in_parentheses(command: &[Word]) -> String {
-    shown(command).map_or_else(String::new, |command| format!(" ({command})"))
-}

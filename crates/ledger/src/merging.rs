@@ -14,7 +14,6 @@ use wq_base::outcome::Ending;
 pub struct Merger {
     /// The inputs of all jobs added so far, sorted by digest and occurrence.
     inputs: Vec<Input>,
-    jobs: u32,
     verdicts: Verdicts,
 }
 
@@ -22,8 +21,6 @@ pub struct Merger {
 struct Input {
     digest: Digest,
     occurrence: u32,
-    /// The number of the latest job that has this input. That job decides whether the input is done.
-    job: u32,
     is_done: bool,
     /// The input's position in the job from which it was read.
     position: u32,
@@ -38,8 +35,6 @@ pub struct Verdicts {
     pub entries: Vec<Entry>,
     /// The digests of inputs that another job has done and that the resumed job does not have.
     pub inherited: Vec<Digest>,
-    /// Whether the latest job has done an input that an older job had done already.
-    pub has_latest_repeated: bool,
 }
 
 impl Merger {
@@ -59,7 +54,6 @@ impl Merger {
             };
 
             let newer = &mut self.inputs[index];
-            self.verdicts.has_latest_repeated |= newer.job == 0 && newer.is_done && input.is_done;
             if is_continued {
                 newer.is_own = true;
                 self.verdicts.overrule(&input, newer);
@@ -68,7 +62,6 @@ impl Merger {
 
         self.inputs.append(&mut added);
         self.inputs.sort_by_key(Input::key);
-        self.jobs += 1;
     }
 
     /// Returns how many inputs the jobs added so far decide.
@@ -110,7 +103,6 @@ impl Merger {
             .map(|(position, digest)| Input {
                 digest,
                 occurrence: 0,
-                job: self.jobs,
                 is_done: is_done(position),
                 position,
                 is_own: is_continued,

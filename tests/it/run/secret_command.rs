@@ -22,13 +22,11 @@ worker delete --yes --job "$NAME"
 run ./call SECRET-3 {} ::: a bad
 run ./call SECRET-3 {} ::: a bad
 run --resume ./call SECRET-3 {} ::: a bad
-run --resume ./call SECRET-3 {} more ::: a bad
 run --resume ./call SECRET-4 {} more ::: a bad
 run ./call SECRET-5 {} ::: c
 run --resume
 
 run --resume night ./call SECRET-6 {} ::: a
-run --resume true ./call SECRET-6 {} ::: a
 run 'missing-program SECRET-7 {}' ::: a
 run './call SECRET-7 {} |' ::: a
 run -S : './call SECRET-8 {}' ::: a bad
@@ -59,11 +57,9 @@ fn no_message_in_a_log_repeats_the_command() {
         "changes",
         "without --resume and -q: worker run",
         "to continue that job instead",
-        "has nearly the same command",
-        "if this line corrects job",
+        "starting a new job, because",
         "going back to job",
         "if `night` is the job's name",
-        "if `true` is the job's name",
         "the shell cannot read COMMAND",
         "is not running; to resume it",
         "joining job",
@@ -90,10 +86,6 @@ const WORDS: &[(&str, &str)] = &[
     (
         "run true {} '>SECRET{}' ::: a",
         "word 3 of COMMAND is an argument, not an operator",
-    ),
-    (
-        "run --resume true ./key=SECRET ::: a",
-        "with word 2 of COMMAND as its argument",
     ),
     // A program that cannot run.
     (

@@ -49,7 +49,7 @@ fn a_changed_link_continues_the_job_and_the_real_directories_keep_their_own() {
     assert_eq!(user.silently(&within("mon")), "");
     assert_eq!(user.warned(&within("latest"), "skipping 2 inputs"), "");
     assert_eq!(user.silently(&within("latest")), "");
-    assert_eq!(user.warned(&within("tue"), "through a link"), "tue tue");
+    assert_eq!(user.silently(&within("tue")), "tue tue");
     user.silently("ln -sfn wed latest");
     assert_eq!(user.silently(&within("wed")), "wed wed");
 }
@@ -145,7 +145,7 @@ fn a_renamed_directory_keeps_its_files_and_its_log() {
     user.silently("mkdir old; cd old; touch a; call --joblog log echo ::: a");
     let option = format!("-q {}", user.latest_name());
     let refused = user.bash("mv old new; cd new; worker run --resume --joblog log echo ::: a");
-    refused.expect(78).says(&option);
+    refused.expect(78).says("-q NAME");
     let named = format!("cd new; pause; ln a backup; call {option} --joblog log echo ::: a b");
     assert_eq!(user.warned(&named, "counts as done here too"), "b");
 }
@@ -165,10 +165,7 @@ fn the_latest_job_that_has_an_input_decides() {
     by_hand("e").expect(0);
     by_hand("b").expect(1);
     let call = format!("rm -f no-b; call {line} ::: a b c d e f");
-    assert_eq!(
-        user.warned(&call, "input `b` has succeeded before"),
-        "2b 6f"
-    );
+    assert_eq!(user.silently(&call), "2b 6f");
     assert_eq!(user.silently(&call), "");
     // The large job has taken over what it needs.
     let jobs = user.jobs();
@@ -198,17 +195,13 @@ fn the_successes_of_several_jobs_need_no_broker() {
 
 #[test]
 #[ignore = "slow"]
-fn a_run_without_resume_starts_over_and_the_next_call_says_so() {
+fn a_run_without_resume_starts_over() {
     for list in ["::: a b c", "< <(echo a; exec sleep 5 2>&-)"] {
         let user = User::new();
         user.silently("call echo ::: a b c");
-        let first = user.latest_name();
         user.bash(&format!("worker run -j 1 --max-tasks 1 echo {list}"))
             .expect(75);
-        assert_eq!(
-            user.warned("call echo ::: a b c", &format!("add -q {first}")),
-            "b c"
-        );
+        assert_eq!(user.silently("call echo ::: a b c"), "b c");
         assert_eq!(user.silently("call echo ::: a b c"), "");
     }
 }
@@ -230,51 +223,50 @@ fn a_running_job_of_the_line_is_not_overtaken() {
 
 #[test]
 #[ignore = "slow"]
-fn a_call_says_what_it_repeats_and_how_to_avoid_that() {
+fn a_call_says_whether_it_continues_a_job_or_starts_one() {
     let user = User::new();
     user.silently("mkdir draft other; cd draft; call echo ::: a b");
-    let advice = format!("add -q {}", user.latest_name());
-    assert_eq!(user.silently("cd other; call echo ::: a b"), "a b");
-    assert_eq!(
-        user.warned("cd draft; call echo ::: c ./a ./b", "as `a`"),
-        "c ./a ./b"
-    );
-    assert_eq!(user.silently("cd draft; printf 'x\\0' | call -0 echo"), "x");
-    assert_eq!(
-        user.warned("cd draft; printf 'b\\0' | call -0 echo", &advice),
-        "b"
-    );
-    assert_eq!(
-        user.warned("cd draft; call 'echo {}' ::: a", "other quotes"),
-        "a"
-    );
-    assert_eq!(
-        user.silently("mv draft final; cd final; call echo ::: d"),
-        "d"
-    );
-    assert_eq!(
-        user.warned("cd final; call echo ::: d a", "has moved here"),
-        "a"
-    );
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_line_with_one_more_argument_says_once_that_it_repeats() {
-    let user = User::new();
-    user.silently("call echo {} monday ::: a");
     let name = user.latest_name();
 
-    let edited = "call echo {} monday again ::: a";
-    assert_eq!(
-        user.warned(edited, &format!("add -q {name}")),
-        "a monday again"
-    );
-    assert_eq!(user.silently(&format!("{edited} b")), "b monday again");
-
-    assert_eq!(user.silently("call echo {} tuesday ::: a"), "a tuesday");
-    let named = format!("call -q {} echo {{}} ::: a", env::unique("named"));
-    assert_eq!(user.silently(&named), "a");
+    for (script, expected, fact) in [
+        (
+            "cd draft; resume echo ::: a c ./b",
+            "c\n./b\n",
+            &*format!("resuming job {name}"),
+        ),
+        (
+            "cd draft; resume echo ::: a",
+            "",
+            &format!("resuming job {name}"),
+        ),
+        ("cd other; resume echo ::: a", "a\n", "starting a new job"),
+        (
+            "cd draft; printf 'b\\0' | resume -0 echo",
+            "b\n",
+            "starting a new job",
+        ),
+        (
+            "cd draft; resume 'echo {}' ::: a",
+            "a\n",
+            "starting a new job",
+        ),
+        (
+            "cd draft; resume echo {} more ::: a",
+            "a more\n",
+            "starting a new job",
+        ),
+        (
+            "mv draft final; cd final; resume echo ::: a",
+            "a\n",
+            "starting a new job",
+        ),
+    ] {
+        let ended = user.cron(&format!(
+            "resume() {{ worker run -k --resume \"$@\"; }}; {script}"
+        ));
+        assert!(!ended.stderr.contains("warning"), "{ended}");
+        assert_eq!(ended.says(fact).stdout, expected, "{script}");
+    }
 }
 
 #[test]
@@ -303,16 +295,11 @@ fn another_value_of_a_variable_is_reported_once_and_not_stored() {
 
 #[test]
 #[ignore = "slow"]
-fn a_trial_without_resume_is_told_once_that_older_results_count() {
+fn a_trial_without_resume_leaves_older_results_valid() {
     let user = User::new();
     let night = "worker run --quiet echo ::: a; call echo ::: a b c";
     assert_eq!(user.silently(night), "a b c");
-    assert_eq!(user.warned(night, "to start over"), "a");
     assert_eq!(user.silently(night), "a");
-
-    // A whole run without `--resume` leaves no older result to use.
-    let whole = "call echo x ::: d e; worker run --quiet echo x ::: d e; call echo x ::: d e";
-    user.silently(whole);
 }
 
 #[test]
@@ -367,16 +354,6 @@ fn a_skipped_file_that_has_changed_is_named_once() {
     // The warning's advice leaves nothing to warn about.
     let redo = "pause; touch in/a; worker run --quiet 'echo edited >> {}; echo {}' ::: in/a";
     assert_eq!(user.silently(&format!("{redo}; {call}")), "in/a");
-}
-
-#[test]
-#[ignore = "slow"]
-fn two_steps_with_a_date_warn_only_in_the_first_night() {
-    let user = User::new();
-    user.silently("call echo monday ::: a");
-    user.warned("call echo monday verify ::: a", "has succeeded before");
-
-    user.silently("call echo tuesday ::: a; call echo tuesday verify ::: a");
 }
 
 #[test]

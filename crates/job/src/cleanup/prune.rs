@@ -2,8 +2,8 @@
 
 use super::{Extent, superseded};
 use crate::broker::deletion_config;
+use crate::record::Record;
 use crate::record::transition::Transition;
-use crate::record::{Kinship, Record};
 use crate::store::Job;
 use std::collections::HashSet;
 use wq_admin as admin;
@@ -64,7 +64,7 @@ fn extent_to_delete(job: &Job, superseded: &HashSet<&str>, earlier: &[Job]) -> O
 fn lines_to_check<'a>(old: &[&'a Job], new: &Record) -> Vec<&'a Record> {
     let mut lines: Vec<&Record> = Vec::new();
     for job in old.iter().filter(|job| job.record.keeps_ledger) {
-        let is_of = |line: &Record| job.record.kinship(line) == Some(Kinship::SameLine);
+        let is_of = |line: &Record| job.record.has_line_of(line);
         let is_due = !job.record.queues.is_pruned || is_of(new);
         if is_due && !lines.iter().any(|line| is_of(line)) {
             lines.push(&job.record);
@@ -85,7 +85,7 @@ fn is_small_rerun(job: &Job, earlier: &[Job]) -> bool {
                 .sent
                 .zip(line.sent)
                 .is_none_or(|(own, all)| own <= all / 2)
-            && line.kinship(own) == Some(Kinship::SameLine)
+            && line.has_line_of(own)
     })
 }
 

@@ -1,7 +1,7 @@
 //! Finds the jobs whose ledger `--resume` no longer needs, because newer jobs decide all their inputs.
 
+use crate::record::Record;
 use crate::record::word::Word;
-use crate::record::{Kinship, Record};
 use crate::store::Job;
 use wq_base::Fault;
 use wq_ledger::merging::Merger;
@@ -11,7 +11,7 @@ use wq_sender::joblog::has_content;
 /// Returns those `jobs` of the command line `line` whose deletion changes no later `--resume`. `jobs` must be sorted
 /// latest first.
 pub(crate) fn of_line<'a>(line: &Record, jobs: &'a [Job]) -> Vec<&'a Job> {
-    let is_of_line = |job: &&Job| job.record.kinship(line) == Some(Kinship::SameLine);
+    let is_of_line = |job: &&Job| job.record.has_line_of(line);
     let jobs_of_line: Vec<&Job> = jobs.iter().filter(is_of_line).collect();
 
     // Only a lasting job can supersede another job or be superseded, so this takes at least two.

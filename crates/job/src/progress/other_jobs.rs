@@ -1,7 +1,6 @@
 //! Combines the recorded outcomes of all jobs that were started with the same command line.
 
 use crate::lookup::all_jobs;
-use crate::record::Kinship;
 use crate::store::Job;
 use wq_base::output::Report;
 use wq_base::{Fault, counted};
@@ -36,8 +35,7 @@ pub fn warn_if_superseded(job: &Job, report: &Report) {
     }
 
     let is_newer = |other: &Job| {
-        other.record.started_ms > job.record.started_ms
-            && other.record.kinship(&job.record) == Some(Kinship::SameLine)
+        other.record.started_ms > job.record.started_ms && other.record.has_line_of(&job.record)
     };
     let (stored_jobs, _damaged) = all_jobs();
     let newer: Vec<Job> = stored_jobs.into_iter().filter(is_newer).collect();

@@ -15,10 +15,10 @@ pub mod word;
 pub mod work;
 
 use environment::Needs;
-use place::{Place, Relation};
+use place::Place;
 use serde::{Deserialize, Serialize};
 use source::Source;
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use word::Word;
@@ -98,9 +98,6 @@ pub struct Record {
     /// so, a suggested `--resume` command must not name this job with `-q`, because a named job ignores other jobs.
     #[serde(default)]
     pub consults_others: bool,
-    /// Whether a warning has said that this command line skips the inputs of jobs from before a run without `--resume`.
-    #[serde(default)]
-    pub has_reported_older_jobs: bool,
     /// A time in milliseconds since 1970. When this job is resumed, the successes of jobs with the same command line
     /// that started before this time are ignored. Read it through [`Self::hides_before`].
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -115,20 +112,6 @@ pub struct Places {
     pub directory: Option<Place>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub workdir: Option<Place>,
-}
-
-/// How a recorded job relates to a new invocation of `worker run` that has the same command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kinship {
-    SameLine,
-    /// The job has the same working directory as the new invocation, but reads its inputs or passes them to the command
-    /// in another way. For example, only one of the two has `-0`, or quotes around the command.
-    OtherReading,
-    /// The job ran its commands in the same real directory as the new invocation would, but reached that directory in
-    /// another way: through a symbolic link, or with `--workdir`.
-    SameDirectory,
-    /// The directory in which the job's commands ran seems to have moved to where the new invocation would run them.
-    Moved,
 }
 
 /// The state of a job's queues on its current and earlier brokers.
@@ -204,8 +187,7 @@ impl Record {
     /// Whether `directory` is the job's working directory, under any of its names.
     pub fn runs_in(&self, directory: &Path) -> bool {
         self.place()
-            .relation_to(&Place::without_identity(directory))
-            == Relation::Own
+            .is_reached_by(&Place::without_identity(directory))
     }
 
     /// Returns the directory in which the job's remaining inputs run. This is the working directory as the shell named
@@ -254,42 +236,18 @@ impl Record {
         options
     }
 
-    /// Returns how this job relates to a new invocation of `worker run`, or `None` if they are unrelated. `line` is the
-    /// record that a new job would get from that invocation.
-    pub fn kinship(&self, line: &Self) -> Option<Kinship> {
-        // A different `--output` template makes different files, so neither job has done the other's work.
-        if self.output() != line.output() {
-            return None;
-        }
-        let is_same_command = self.command == line.command;
-        let is_same_apart_from_quotes =
-            is_same_command || as_one_word(&self.command) == as_one_word(&line.command);
-        if !is_same_apart_from_quotes {
-            return None;
-        }
-
-        // With the same directory and `--workdir`, what is left to compare is how the inputs reach the command.
-        if self.has_same_workdir(line) && self.runs_in(&line.directory()) {
-            let is_same_line = is_same_command && self.treats_inputs_like(line);
-            return Some(if is_same_line {
-                Kinship::SameLine
-            } else {
-                Kinship::OtherReading
-            });
-        }
-
-        // Otherwise the commands may still run in the same real directory, or that directory may have moved.
-        match self.commands_place().relation_to(&line.commands_place()) {
-            Relation::Own | Relation::Visited => Some(Kinship::SameDirectory),
-            Relation::Moved => Some(Kinship::Moved),
-            Relation::Other => None,
-        }
+    /// Whether this job has the command line of `line`, the record that a new job would get from a call.
+    pub fn has_line_of(&self, line: &Self) -> bool {
+        self.command == line.command
+            && self.has_same_workdir(line)
+            && self.runs_in(&line.directory())
+            && self.treats_inputs_like(line)
     }
 
     /// Whether both jobs have the same `--workdir`, or neither has that option.
     fn has_same_workdir(&self, line: &Self) -> bool {
         match (&self.workdir_place(), &line.workdir_place()) {
-            (Some(own), Some(other)) => own.relation_to(other) == Relation::Own,
+            (Some(own), Some(other)) => own.is_reached_by(other),
             (None, None) => true,
             (Some(_), None) | (None, Some(_)) => false,
         }
@@ -302,25 +260,6 @@ impl Record {
             _ => true,
         };
         reads_alike && self.format() == line.format()
-    }
-
-    /// Whether `line` only adds words to this job's command, or only removes words. A command in which a word differs,
-    /// such as a date or a destination, is likely meant as other work.
-    pub fn is_edited_by(&self, line: &Self) -> bool {
-        if self.output() != line.output() || self.workdir() != line.workdir() {
-            return false;
-        }
-
-        let own = as_one_word(&self.command);
-        let other = as_one_word(&line.command);
-        has_more_words(&own, &other) || has_more_words(&other, &own)
-    }
-
-    /// Whether the command of `line` is this job's command with exactly one word replaced.
-    pub fn differs_in_one_word(&self, line: &Self) -> bool {
-        let own = as_one_word(&self.command);
-        let other = as_one_word(&line.command);
-        has_one_other_word(&own.to_string_lossy(), &other.to_string_lossy())
     }
 
     /// Returns the options that say how the command gets an input.
@@ -386,31 +325,6 @@ impl Record {
     pub fn has_succeeded(&self) -> bool {
         self.end == Some(End::Succeeded)
     }
-}
-
-fn as_one_word(command: &[Word]) -> OsString {
-    let words: Vec<_> = command.iter().map(Word::to_os_string).collect();
-    words.join(" ".as_ref())
-}
-
-/// Whether `long` has all the words of `short` in their order, and further words.
-fn has_more_words(long: &OsStr, short: &OsStr) -> bool {
-    let long = long.to_string_lossy();
-    let short = short.to_string_lossy();
-    if long.split_whitespace().count() <= short.split_whitespace().count() {
-        return false;
-    }
-
-    let mut rest = long.split_whitespace();
-    short
-        .split_whitespace()
-        .all(|word| rest.any(|other| other == word))
-}
-
-fn has_one_other_word(first: &str, second: &str) -> bool {
-    let pairs = first.split_whitespace().zip(second.split_whitespace());
-    first.split_whitespace().count() == second.split_whitespace().count()
-        && pairs.filter(|(left, right)| left != right).count() == 1
 }
 
 /// Whether a worker has started this process, directly or not. A worker sets `WORKER_SLOT` for every command.

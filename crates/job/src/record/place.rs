@@ -22,7 +22,7 @@ pub struct Place {
     /// The real directories in which the job has run since one of its symbolic links was redirected, the latest last.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     visited: Vec<Word>,
-    /// The identity of the directory in which the job last ran, by which that directory is recognized after a rename.
+    /// The identity of the directory in which the job last ran.
     #[serde(skip_serializing_if = "Option::is_none")]
     identity: Option<Identity>,
 }
@@ -35,19 +35,6 @@ struct Identity {
     /// The directory's creation time since 1970, if the file system records it. It is needed besides the inode, because
     /// a new directory often gets the inode of a deleted directory.
     created: Option<Duration>,
-}
-
-/// How the current working directory relates to the working directory of a recorded job.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Relation {
-    /// The current directory is where the job was started, or was reached through a symbolic link that the job has
-    /// used.
-    Own,
-    /// The job has run in the current directory through a symbolic link, but this invocation does not use that link.
-    Visited,
-    /// The job's working directory seems to have been moved or renamed to the current directory.
-    Moved,
-    Other,
 }
 
 impl Identity {
@@ -102,17 +89,9 @@ impl Place {
         call.links.iter().any(|link| self.links.contains(link))
     }
 
-    pub(crate) fn relation_to(&self, call: &Self) -> Relation {
-        let is_there = |path: &Word| real_path(&path.to_path()) == call.home.to_path();
-        if self.has_link_of(call) || is_there(&self.home) {
-            Relation::Own
-        } else if self.visited.contains(&call.home) {
-            Relation::Visited
-        } else if self.has_moved_to(call) {
-            Relation::Moved
-        } else {
-            Relation::Other
-        }
+    /// Whether `call` is where the job was started, or was reached through a symbolic link that the job has used.
+    pub(crate) fn is_reached_by(&self, call: &Self) -> bool {
+        self.has_link_of(call) || real_path(&self.home.to_path()) == call.home.to_path()
     }
 
     /// Whether both jobs are known to have last run in one directory, and not only under one path. The devices are not
@@ -126,23 +105,10 @@ impl Place {
             && self.latest() == other.latest()
     }
 
-    fn has_moved_to(&self, call: &Self) -> bool {
-        let is_gone = || self.latest().is_absolute() && !self.latest().exists();
-        match (self.identity, call.identity) {
-            (_, None) => false,
-            (Some(old), Some(new)) if old.device == new.device => {
-                old == new && (new.created.is_some() || is_gone())
-            }
-            // The inodes cannot be compared, as after a move to another file system. Assume a move if the old directory
-            // is gone.
-            _ => is_gone(),
-        }
-    }
-
     /// Returns the job's working directory, updated for a resumed run in the directory `call`. If `call` is unrelated
     /// to the old directory, which happens when the user has selected the job by name, `call` replaces it.
     pub(crate) fn followed_by(mut self, call: Self) -> Self {
-        if !matches!(self.relation_to(&call), Relation::Own | Relation::Visited) {
+        if !self.is_reached_by(&call) && !self.visited.contains(&call.home) {
             return call;
         }
 
@@ -197,7 +163,7 @@ mod tests {
     fn a_job_stays_with_its_directory_and_follows_its_link() {
         let root = tempfile::tempdir().unwrap();
         let path = |name: &str| root.path().join(name);
-        let relation = |job: &Place, name: &str| job.relation_to(&Place::of(&path(name)));
+        let is_reached = |job: &Place, name: &str| job.is_reached_by(&Place::of(&path(name)));
         for day in ["monday", "tuesday"] {
             fs::create_dir(path(day)).unwrap();
         }
@@ -206,30 +172,28 @@ mod tests {
         fs::remove_file(path("latest")).unwrap();
         symlink("tuesday", path("latest")).unwrap();
         for name in ["monday", "./monday/", "tuesday/../monday", "latest"] {
-            assert_eq!(relation(&job, name), Relation::Own, "{name}");
+            assert!(is_reached(&job, name), "{name}");
         }
-        assert_eq!(relation(&job, "tuesday"), Relation::Other);
+        assert!(!is_reached(&job, "tuesday"));
 
         let job = job.followed_by(Place::of(&path("latest")));
         assert!(job.latest().ends_with("tuesday"));
-        assert_eq!(relation(&job, "tuesday"), Relation::Visited);
+        assert!(!is_reached(&job, "tuesday"));
         let job = job.followed_by(Place::of(&path("monday")));
         assert!(job.latest().ends_with("monday"));
-        assert_eq!(relation(&job, "latest"), Relation::Own);
+        assert!(is_reached(&job, "latest"));
     }
 
     #[test]
-    fn a_renamed_directory_is_told_from_a_new_directory() {
+    fn a_renamed_directory_is_reached_only_if_its_old_name_leads_there() {
         let root = tempfile::tempdir().unwrap();
         let path = |name: &str| root.path().join(name);
-        for name in ["draft", "other"] {
-            fs::create_dir(path(name)).unwrap();
-        }
+        fs::create_dir(path("draft")).unwrap();
         let job = Place::of(&path("draft"));
         fs::rename(path("draft"), path("final")).unwrap();
-        assert_eq!(job.relation_to(&Place::of(&path("final"))), Relation::Moved);
-        assert_eq!(job.relation_to(&Place::of(&path("other"))), Relation::Other);
+        assert!(!job.is_reached_by(&Place::of(&path("final"))));
+
         symlink("final", path("draft")).unwrap();
-        assert_eq!(job.relation_to(&Place::of(&path("final"))), Relation::Own);
+        assert!(job.is_reached_by(&Place::of(&path("final"))));
     }
 }

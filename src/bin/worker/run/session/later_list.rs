@@ -240,6 +240,7 @@ impl LaterList {
     /// Finishes a run in which every input of the new list has already succeeded. This does not contact the broker.
     pub fn conclude(mut self, broker: &Broker, report: &mut Report) -> anyhow::Result<ExitCode> {
         let started = Instant::now();
+        self.announce(report);
         let is_first_call = !self.job.record.keeps_ledger;
         self.record_done_list(broker, report)?;
 

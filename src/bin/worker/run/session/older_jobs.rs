@@ -16,7 +16,7 @@ use wq_job::next_step::is_paused;
 use wq_job::outputs;
 use wq_job::progress::made_files::MadeFiles;
 use wq_job::record::transition::{Outcome, Transition};
-use wq_job::record::{End, Kinship, Record};
+use wq_job::record::{End, Record};
 use wq_job::store::{Job, Lock};
 use wq_ledger::matching::Digest;
 use wq_ledger::{Entry, Ledger};
@@ -96,7 +96,7 @@ fn may_stand_in_for(new: &Record, old_job: &Job) -> bool {
     let is_open = old.end.is_none() && old.sent.is_some() && old.started_ms < new.started_ms;
 
     is_open
-        && old.kinship(new) == Some(Kinship::SameLine)
+        && old.has_line_of(new)
         && (new.work().has(Name::Force) || !old.work().has(Name::Force))
         && old
             .commands_place()

@@ -2,7 +2,7 @@
 
 use super::feed::{Content, Feed, OpenList};
 use super::name_reuse::{free_name, predecessor};
-use super::review::{Changes, Repeats, Review};
+use super::review::{Changes, Review};
 use super::signals::Signals;
 use super::{Origin, Session};
 use crate::run::client::BrokerClient;
@@ -65,7 +65,7 @@ pub fn start(
         return Ok(ExitCode::DONE);
     };
 
-    let review = Review::new(Repeats::default(), Changes::new(&record), report);
+    let review = Review::new(Changes::new(&record), report);
     let list = OpenList::open(list, request.output.keeps_order, report)?;
     let feed = list.into_feed(Matcher::default(), review);
 

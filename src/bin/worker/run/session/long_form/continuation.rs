@@ -9,7 +9,7 @@ use crate::run::line::dry_run::print_commands;
 use crate::run::reporting::joblog;
 use crate::run::session::feed::Content;
 use crate::run::session::later_list::LaterList;
-use crate::run::session::review::{Changes, Fingerprints, Repeats, Review};
+use crate::run::session::review::{Changes, Fingerprints, Review};
 use std::path::PathBuf;
 use wq_admin as admin;
 use wq_base::output::{Report, Verbosity};
@@ -32,7 +32,6 @@ impl Call<'_> {
         mut gathered: Gathered,
         job_index: usize,
         consulted_indexes: &[usize],
-        mut repeats: Repeats,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
         let lock = self.lock_unless_dry_run(&mut gathered, job_index, report)?;
@@ -42,7 +41,11 @@ impl Call<'_> {
         let job = gathered.jobs[job_index].clone();
         let mut ledger = job.read_ledger()?;
         let own_totals = ledger.totals();
-        self.warn_about_losses(&job, &ledger, &mut repeats, report);
+        let lost_successes = job.lost_successes(&ledger);
+        if !self.request.is_dry_run {
+            power_cut::recover(&job, report);
+            destination::report_losses(&job, own_totals, report);
+        }
 
         // Match the new list against the outcomes of all consulted jobs.
         let list = gathered.take_or_open_list(&self, report)?;
@@ -58,7 +61,7 @@ impl Call<'_> {
 
         let mut matcher = job.matcher(&ledger)?;
         matcher.inherit(verdicts.inherited);
-        let review = self.review(&job, &consulted_jobs, repeats, report);
+        let review = self.review(&job, &consulted_jobs, report);
         let mut feed = list.into_feed(matcher, review);
 
         // Only a dry run has no lock.
@@ -81,12 +84,9 @@ impl Call<'_> {
 
         self.check_line_and_choose_joblog(&job, step, report)?;
         self.warn_about_changed_variables(&job, &consulted_jobs, feed.skipped(), report);
-        self.warn_about_older_jobs(
-            &consulted_jobs,
-            verdicts.has_latest_repeated,
-            feed.skipped(),
-            report,
-        );
+        if lost_successes > 0 && content == Content::Work {
+            report.warn_always(&messages::damaged_ledger(&job, lost_successes));
+        }
 
         let later = LaterList {
             job,
@@ -113,28 +113,34 @@ impl Call<'_> {
         }
     }
 
-    /// Warns about output that `job` has lost. Leaves the warning about lost successes to `repeats`.
-    fn warn_about_losses(
-        &self,
-        job: &Job,
-        ledger: &Ledger,
-        repeats: &mut Repeats,
-        report: &Report,
-    ) {
-        if !self.request.is_dry_run {
-            power_cut::recover(job, report);
-            destination::report_losses(job, ledger.totals(), report);
-        }
-        if let count @ 1.. = job.lost_successes(ledger) {
-            repeats.warn_before_any_work(messages::damaged_ledger(job, count));
-        }
-    }
-
-    /// Prepares the warnings about skipped inputs whose files have changed, and about inputs that run again.
-    fn review(&self, job: &Job, consulted: &[&Job], repeats: Repeats, report: &Report) -> Review {
+    /// Prepares the warning about skipped inputs whose files have changed.
+    fn review(&self, job: &Job, consulted: &[&Job], report: &Report) -> Review {
         let fingerprints = Fingerprints::load_for(job, consulted);
         let changes = Changes::since(fingerprints, &self.line, job, self.broker);
-        Review::new(repeats, changes, report)
+        Review::new(changes, report)
+    }
+
+    /// Warns if the `skipped` inputs of `job` have succeeded with another value of a variable that the command names.
+    /// A variable that any of the line's `jobs` has reported is not reported again.
+    fn warn_about_changed_variables(
+        &mut self,
+        job: &Job,
+        jobs: &[&Job],
+        skipped: u64,
+        report: &Report,
+    ) {
+        let needs = &mut self.line.needs;
+        let reported = jobs.iter().flat_map(|job| &job.record.needs.reported);
+        needs.reported = reported.cloned().collect();
+        if self.name.is_some() || skipped == 0 {
+            return;
+        }
+
+        let changed = needs.changed_since(&job.record.needs);
+        if !changed.is_empty() {
+            report.warn_always(&messages::other_values(job, &changed));
+            needs.reported.extend(changed);
+        }
     }
 
     /// Decides what to do with `job`, whose new list has this `content`.

@@ -5,18 +5,12 @@ use crate::run::line::request::RunRequest;
 use crate::run::line::spellings::is_program;
 use std::env;
 use std::ffi::{OsStr, OsString};
-use wq_base::command_text::{Destination, Part};
 use wq_base::{Fault, Kind};
 use wq_job::lookup;
 use wq_job::record::source::is_separator;
 use wq_job::record::word::Word;
 use wq_job::shown_command::shown;
 use wq_queue::queues::QueueName;
-
-/// Programs whose first argument is usually another program. A version may follow the name.
-const LAUNCHERS: &str = "bash bun chronic command dash deno doas env exec flock gdb ionice julia ksh ltrace lua mpiexec \
-    mpirun nice node nohup perl php python Rscript ruby setsid sh source srun strace sudo time tclsh unbuffer valgrind \
-    xargs xvfb-run zsh";
 
 /// Fails if the command's first word is the name of a job and not of a program.
 pub fn reject_job_name(request: &RunRequest) -> Result<(), Fault> {
@@ -47,34 +41,6 @@ pub fn with_advice(fault: Fault, request: &RunRequest) -> Fault {
         }
         _ => fault,
     }
-}
-
-/// Returns a warning if the command looks like `NAME ./program`, where the user may have meant the first word as the
-/// job's name for `--resume`. There is no warning if the first word is a program that runs others, such as `sudo`.
-pub fn warning(request: &RunRequest) -> Option<String> {
-    let is_path = |word: &&OsString| word.as_encoded_bytes().contains(&b'/');
-    let second = request
-        .words
-        .get(1)
-        .filter(is_path)
-        .filter(|word| is_program(word))?;
-    let (name, line) = line_with_name(request)?;
-
-    let stem = name
-        .as_str()
-        .trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
-    let is_launcher = LAUNCHERS
-        .split_whitespace()
-        .any(|launcher| launcher == stem);
-    if is_launcher {
-        return None;
-    }
-
-    let second = Part::Program.describe(second.as_encoded_bytes(), 2, Destination::Stderr);
-    Some(format!(
-        "running the program `{name}` with {second} as its argument; if you meant that, write `--resume --` before the command; \
-         if `{name}` is the job's name, write: {line}"
-    ))
 }
 
 /// Returns the word that directly follows `--resume`, and this call's command line with `-q` before that word.

@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 use wq_base::Fault;
 use wq_base::output::Report;
 use wq_job::lookup;
+use wq_job::record::Record;
 use wq_job::record::source::Source;
 use wq_job::record::word::Word;
-use wq_job::record::{Kinship, Record};
 use wq_job::store::{Job, Lock};
 use wq_ledger::matching::{Digest, Match, digest_of};
-use wq_ledger::{Ledger, Order};
+use wq_ledger::{DigestFile, Ledger, Order};
 use wq_sender::ListRecord;
 use wq_sender::joblog::has_content;
 
@@ -23,7 +23,7 @@ pub struct Gathered {
     pub facts: Facts,
     /// The stored jobs, in the same order as their descriptions in `facts.jobs`.
     pub jobs: Vec<Job>,
-    /// The state directories of the jobs whose record cannot be read.
+    /// The state directories of the jobs that have had inputs, and whose record cannot be read.
     pub damaged: Vec<PathBuf>,
     /// The index and the lock of the latest job with the same command line. `None` if there is no such job, if it is
     /// running, or in a dry run.
@@ -85,7 +85,10 @@ impl Gathered {
 
         // The job's record may have changed before the job was locked.
         let reloaded = &self.jobs[index];
-        self.facts.jobs[index] = describe(reloaded, Some(Kinship::SameLine), call, joblog);
+        self.facts.jobs[index] = JobFacts {
+            is_of_line: true,
+            ..describe(reloaded, call, joblog)
+        };
         Ok(true)
     }
 
@@ -93,7 +96,7 @@ impl Gathered {
     fn same_line_indexes(&self) -> Vec<usize> {
         let jobs = &self.facts.jobs;
         (0..jobs.len())
-            .filter(|index| jobs[*index].is_of_line())
+            .filter(|index| jobs[*index].is_of_line)
             .collect()
     }
 
@@ -128,28 +131,33 @@ impl Gathered {
     /// Collects the stored jobs that may be related to the invocation `call`. If `call` names its job, other jobs are
     /// collected only if `joblog` (a non-empty `--joblog` file) is given, to find the job that has written that file.
     fn find_jobs(&mut self, call: &Call, joblog: Option<&Path>) -> Result<(), Fault> {
-        // Pair each candidate with its kinship to the command line.
+        // Pair each candidate with whether it has the command line.
         let mut found = Vec::new();
         if let Some(name) = call.name {
             let named = lookup::named_job(name, &call.line.directory(), &call.broker.store)?;
-            found.extend(named.map(|job| (job, Some(Kinship::SameLine))));
+            found.extend(named.map(|job| (job, true)));
             if joblog.is_some() {
                 let (others, _damaged) = lookup::all_jobs();
-                found.extend(others.into_iter().map(|job| (job, None)));
+                found.extend(others.into_iter().map(|job| (job, false)));
             }
         } else {
-            let (jobs, damaged) = lookup::all_jobs();
+            let (jobs, mut damaged) = lookup::all_jobs();
+            damaged.retain(|path| DigestFile::count(path).is_ok_and(|inputs| inputs > 0));
             self.damaged = damaged;
+
             for job in jobs {
-                let kinship = job.record.kinship(&call.line);
-                found.push((job, kinship));
+                let is_of_line = job.record.has_line_of(&call.line);
+                found.push((job, is_of_line));
             }
         }
 
-        // Keep the candidates that are related to the command line, or that run in its directory.
-        for (job, kinship) in found {
-            if kinship.is_some() || job.record.runs_in(&call.line.directory()) {
-                self.facts.jobs.push(describe(&job, kinship, call, joblog));
+        // Keep the candidates that have the command line, or that run in its directory.
+        for (job, is_of_line) in found {
+            if is_of_line || job.record.runs_in(&call.line.directory()) {
+                self.facts.jobs.push(JobFacts {
+                    is_of_line,
+                    ..describe(&job, call, joblog)
+                });
                 self.jobs.push(job);
             }
         }
@@ -225,30 +233,23 @@ fn count_groups(job: &Job, mut sample: VecDeque<ListRecord>) -> Result<usize, Fa
     Ok(if assigned.is_ok() { count } else { 0 })
 }
 
-/// Collects the facts about `job`. If the job has the same command line as `call`, `is_running` is left false. The
-/// caller sets it after trying to take the job's lock, which is the only reliable test.
-fn describe(job: &Job, kinship: Option<Kinship>, call: &Call, joblog: Option<&Path>) -> JobFacts {
+/// Collects the facts that the record of `job` shows.
+fn describe(job: &Job, call: &Call, joblog: Option<&Path>) -> JobFacts {
     let record = &job.record;
-    let has_ended = record.end.is_some();
     JobFacts {
-        kinship,
         started_ms: record.started_ms,
         hides_before_ms: record.hides_before(),
-        listed: 0,
-        holds_output: false,
         is_here: record.belongs_to(&call.line.directory()),
         has_same_command: record.command == call.line.command,
-        is_edited: record.keeps_ledger && record.is_edited_by(&call.line),
-        is_variant: record.keeps_ledger && record.differs_in_one_word(&call.line),
         memory: match record.source {
             None => Memory::EarlierRelease,
             Some(_) if job.has_digests() => Memory::Digests,
             Some(_) => Memory::TooLong,
         },
-        has_ended,
-        is_running: kinship != Some(Kinship::SameLine) && !has_ended && job.is_running(),
+        has_ended: record.end.is_some(),
         group: group(record),
         owns_joblog: joblog.is_some_and(|path| owns_joblog(record, path, &call.line)),
+        ..JobFacts::default()
     }
 }
 

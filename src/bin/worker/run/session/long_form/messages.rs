@@ -1,19 +1,18 @@
 //! The errors, warnings and notes that `--resume COMMAND` prints.
 
 use super::Call;
-use super::decision::{Refusal, Similarity};
+use super::decision::Refusal;
 use super::gather::group;
 use crate::run::session::feed::too_long;
-use crate::run::session::review::Explanation;
 use std::path::Path;
 use wq_base::{Fault, Kind, counted};
 use wq_job::broker::Broker;
 use wq_job::progress::figures::DOUBTFUL;
 use wq_job::record::word::{Word, display};
-use wq_job::shown_command::in_parentheses;
 use wq_job::store::Job;
 use wq_job::store::lock::separate_job_tip;
 use wq_ledger::Totals;
+use wq_queue::queues::QueueName;
 
 /// Builds the error for `refusal`, whose index refers to `jobs`.
 pub fn refusal(refusal: Refusal, jobs: &[Job], call: &Call) -> Fault {
@@ -73,62 +72,9 @@ fn foreign_joblog(path: &Path, owner: Option<&Job>) -> String {
             name.as_option("-q")
         ),
         None => format!(
-            "the job log {log} exists, and belongs to no job; remove it, or choose another file"
+            "the job log {log} exists, and belongs to no job of this directory; choose another file, or continue the log's \
+             job with -q NAME"
         ),
-    }
-}
-
-/// Explains why an input that `job` has done runs again, and how to avoid that. `is_continued` says whether `job` is
-/// the job that this run continues.
-pub fn explain(similarity: Similarity, job: &Job, is_continued: bool) -> Explanation {
-    let name = &job.name;
-    let add_name = format!("add {}", name.as_option("-q"));
-    let advice = format!("to skip what job {name} has done, interrupt this run and");
-
-    // One explanation is for an input that `job` had under the same name, and one for an input that it had under
-    // another spelling, such as `./a` for `a`.
-    let same_spelling = match similarity {
-        Similarity::Spelling | Similarity::EarlierRelease => None,
-        Similarity::StartedOver if is_continued => Some(
-            "the input has failed or was interrupted in a later run without --resume".to_owned(),
-        ),
-        Similarity::StartedOver => Some(format!(
-            "this command line was started again without --resume after job {name}; {advice} {add_name}"
-        )),
-        Similarity::HeldOutput => Some(format!(
-            "job {name} has not printed its output yet; {advice} {add_name}"
-        )),
-        Similarity::OtherReading => Some(format!(
-            "job {name} has the same command, but with other quotes or other options for its inputs; \
-             {advice} type the line as before, or {add_name}"
-        )),
-        Similarity::SameDirectory => Some(format!(
-            "job {name} has reached this directory through a link or with --workdir; {advice} {add_name}"
-        )),
-        Similarity::Edited => Some(format!(
-            "job {name} has nearly the same command{}; {advice} {add_name}",
-            in_parentheses(&job.record.command)
-        )),
-        Similarity::Moved => Some(format!(
-            "job {name} has run the same command in {}; if that directory has moved here, interrupt this run and {add_name}",
-            job.record.commands_place().latest().display()
-        )),
-    };
-
-    let respell = format!("inputs are compared as text; {advice} spell the list as before");
-    let other_spelling = match similarity {
-        Similarity::Moved => "inputs are compared as text, and the directory seems to have moved; \
-            to skip finished inputs, interrupt this run and remove them from the list"
-            .to_owned(),
-        Similarity::OtherReading | Similarity::SameDirectory | Similarity::Edited => {
-            format!("{respell}, and {add_name}")
-        }
-        _ => respell,
-    };
-
-    Explanation {
-        same_spelling,
-        other_spelling,
     }
 }
 
@@ -140,16 +86,12 @@ pub fn earlier_release(job: &Job) -> String {
     )
 }
 
-pub fn damaged_record(path: &Path) -> Explanation {
-    let text = format!(
-        "the input succeeded in a job whose record in {} cannot be read, so that job's command is unknown; you can \
-         delete that directory",
+pub fn damaged_record(path: &Path) -> String {
+    format!(
+        "the record of the job in {} cannot be read, so its finished inputs are not skipped; you can delete that \
+         directory",
         path.display()
-    );
-    Explanation {
-        same_spelling: Some(text.clone()),
-        other_spelling: text,
-    }
+    )
 }
 
 pub fn damaged_ledger(job: &Job, lost: u64) -> String {
@@ -176,25 +118,14 @@ pub fn other_values(job: &Job, variables: &[String]) -> String {
     )
 }
 
-/// Returns the warning that the results of older jobs count, although `latest` was started without `--resume`.
-pub fn older_jobs(latest: &Job) -> String {
-    format!(
-        "skipping inputs that succeeded before job {}, which ran this command without --resume; to start over, run \
-         the whole list without --resume, or use a new job name with -q NAME, both with and without --resume; this \
-         warning appears only once",
-        latest.name
-    )
-}
-
-/// Returns the note that a new job starts, for a user who may have meant to correct the command of `job`.
-pub fn may_correct(job: &Job) -> String {
-    format!(
-        "starting a new job; if this line corrects job {}{}, give {} to skip the inputs that have succeeded in that \
-         job",
-        job.name,
-        in_parentheses(&job.record.command),
-        job.name.as_option("-q")
-    )
+/// Returns the note that `--resume` has found no job to continue.
+pub fn new_job(name: Option<&QueueName>) -> String {
+    match name {
+        Some(name) => format!("starting a new job, because there is no job {name}"),
+        None => {
+            "starting a new job, because no job in this directory has this command line".to_owned()
+        }
+    }
 }
 
 /// Returns the note that an empty list leaves `job` unchanged. `inputs` is the number of inputs that the job has had.

@@ -2,8 +2,7 @@
 //!
 //! `gather` collects the facts about the stored jobs, and `decision` chooses the action without I/O. This module starts
 //! a new job, and `continuation` continues an existing job. `messages` has the text for each decision, and `line`
-//! completes a command line that names its job. `first_word` detects a job name that was read as the command, and
-//! `skips` warns about skipped inputs that the line may have been meant to run.
+//! completes a command line that names its job. `first_word` detects a job name that was read as the command.
 
 mod continuation;
 mod decision;
@@ -11,16 +10,15 @@ mod first_word;
 mod gather;
 mod line;
 mod messages;
-mod skips;
 
 use super::feed::Content;
-use super::review::{Changes, Repeats, Review, Spellings};
+use super::review::{Changes, Review};
 use super::{resume, start};
 use crate::run::client::BrokerClient;
 use crate::run::line::dry_run::print_commands;
 use crate::run::line::plan::Plan;
 use crate::run::line::request::RunRequest;
-use decision::{Action, Similarity};
+use decision::Action;
 use gather::Gathered;
 use work_queue::cli::Common;
 use work_queue::new_task::NewTaskArgs;
@@ -117,36 +115,21 @@ fn carry_out(call: Call<'_>, report: &mut Report) -> anyhow::Result<ExitCode> {
     let gathered = Gathered::new(&call, report)?;
     match decision::decide(&gathered.facts) {
         Action::Refuse(refusal) => Err(messages::refusal(refusal, &gathered.jobs, &call).into()),
-        Action::Start {
-            unfinished,
-            similar,
-        } => {
-            let repeats = call.repeats(&gathered, &similar, None);
-            call.start(gathered, unfinished, repeats, report)
-        }
-        Action::Continue {
-            job,
-            consulted,
-            similar,
-        } => {
-            let repeats = call.repeats(&gathered, &similar, Some(job));
-            call.continue_job(gathered, job, &consulted, repeats, report)
-        }
+        Action::Start { obsolete } => call.start(gathered, obsolete, report),
+        Action::Continue { job, consulted } => call.continue_job(gathered, job, &consulted, report),
     }
 }
 
 impl Call<'_> {
-    /// Starts a new job. `unfinished` is the index of an unfinished job whose command the user may have meant to
-    /// correct, and which is then mentioned in a note.
+    /// Starts a new job. `obsolete` is the index of a job of this line that cannot be continued.
     fn start(
         self,
         mut gathered: Gathered,
-        unfinished: Option<usize>,
-        repeats: Repeats,
+        obsolete: Option<usize>,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
         gathered.unlock();
-        let review = Review::new(repeats, Changes::new(&self.line), report);
+        let review = Review::new(Changes::new(&self.line), report);
         let list = gathered.take_or_open_list(&self, report)?;
         let mut feed = list.into_feed(Matcher::default(), review);
         let ledger = Ledger::new(Order::AsFinished);
@@ -159,11 +142,12 @@ impl Call<'_> {
             return Ok(ExitCode::DONE);
         }
 
-        if let Some(text) = first_word::warning(self.request) {
-            report.warn_always(&text);
+        report.note(&messages::new_job(self.name));
+        if let Some(index) = obsolete {
+            report.warn_always(&messages::earlier_release(&gathered.jobs[index]));
         }
-        if let Some(index) = unfinished {
-            report.note(&messages::may_correct(&gathered.jobs[index]));
+        if let Some(path) = gathered.damaged.first() {
+            report.warn_always(&messages::damaged_record(path));
         }
 
         let new = start::NewJob {
@@ -174,44 +158,5 @@ impl Call<'_> {
             line_lock: self.line_lock,
         };
         new.run(self.request, self.common, report)
-    }
-
-    /// Prepares the check that warns if an input runs again although a `similar` job, or a job with a damaged record,
-    /// has already done it. `continued` is the index of the job that this run continues, if any.
-    fn repeats(
-        &self,
-        gathered: &Gathered,
-        similar: &[(usize, Similarity)],
-        continued: Option<usize>,
-    ) -> Repeats {
-        // An input may name the same file as before through another path, such as the directory's name before a move.
-        let typed_directory = self.line.workdir().unwrap_or(self.line.directory());
-        let mut spellings = Spellings::new(typed_directory, self.line.commands_place().latest());
-        for &(index, similarity) in similar {
-            if similarity == Similarity::Moved {
-                spellings.add_move(&gathered.jobs[index].record.commands_place().latest());
-            }
-        }
-
-        let mut repeats = Repeats::new(spellings);
-        for &(index, similarity) in similar {
-            let job = &gathered.jobs[index];
-            if similarity == Similarity::EarlierRelease {
-                repeats.warn_before_any_work(messages::earlier_release(job));
-            } else {
-                let explanation = messages::explain(similarity, job, Some(index) == continued);
-                repeats.compare_with(job.path(), explanation);
-            }
-        }
-
-        // Warn about jobs with unreadable records only the first time that `--resume COMMAND` is used on this job, so
-        // that the warning is not repeated in every run.
-        let was_resumed = continued.is_some_and(|index| gathered.jobs[index].record.keeps_ledger);
-        if !was_resumed {
-            for path in &gathered.damaged {
-                repeats.compare_with(path, messages::damaged_record(path));
-            }
-        }
-        repeats
     }
 }

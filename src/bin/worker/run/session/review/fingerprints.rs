@@ -183,14 +183,6 @@ impl Fingerprints {
         }
     }
 
-    /// Whether any file has changed between the `earlier` fingerprints and these, or was reported as changed there.
-    pub fn has_changes_since(&self, earlier: &Self) -> bool {
-        self.known.keys().any(|name| {
-            let both = self.get(*name).zip(earlier.get(*name));
-            both.is_some_and(|(new, old)| new != old)
-        })
-    }
-
     /// Sets the fingerprint of a file. The next `save` stores it.
     pub fn set(&mut self, name: NameHash, fingerprint: Fingerprint) {
         self.known.insert(name, fingerprint);

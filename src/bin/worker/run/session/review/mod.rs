@@ -1,19 +1,11 @@
-//! Looks at each input of a list, to warn before work is repeated and after it is skipped.
-//!
-//! - `repeats` notices an input that is about to run although a similar job has done it, in any of its
-//!   `spellings`.
-//! - `changes` notices a skipped input whose file is new or has changed, by the `fingerprints` that it has taken after
-//!   each success.
+//! Looks at each input of a list, to warn after work is skipped. `changes` notices a skipped input whose file is new or
+//! has changed, by the `fingerprints` that it has taken after each success.
 
 mod changes;
 mod fingerprints;
-mod repeats;
-mod spellings;
 
 pub use changes::Changes;
 pub use fingerprints::Fingerprints;
-pub use repeats::{Explanation, Repeats};
-pub use spellings::Spellings;
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use wq_base::lock;
@@ -22,21 +14,19 @@ use wq_job::store::Job;
 use wq_ledger::matching::Match;
 use wq_sender::ListRecord;
 
-/// The checks that warn if an input runs again although it was done, or is skipped although its file has changed.
+/// The check that warns if an input is skipped although its file has changed.
 /// Clones share their state, and both the thread that reads the input list and the ledger's sink have a clone.
 #[derive(Clone)]
 pub struct Review(Arc<Mutex<State>>);
 
 struct State {
-    repeats: Repeats,
     changes: Changes,
     report: Report,
 }
 
 impl Review {
-    pub fn new(repeats: Repeats, changes: Changes, report: &Report) -> Self {
+    pub fn new(changes: Changes, report: &Report) -> Self {
         Self(Arc::new(Mutex::new(State {
-            repeats,
             changes,
             report: report.for_thread(Verbosity::Verbose),
         })))
@@ -46,12 +36,7 @@ impl Review {
     /// dropped.
     pub fn observer(&self) -> impl FnMut(&ListRecord, Match) {
         let mut state = self.state();
-        move |record, found| {
-            state.changes.observe(record, found);
-            if let Some(warning) = state.repeats.check(&record.body, found) {
-                state.report.warn_always(&warning);
-            }
-        }
+        move |record, found| state.changes.observe(record, found)
     }
 
     /// Prepares `job` for the fingerprints of this run. Call this before any input runs.

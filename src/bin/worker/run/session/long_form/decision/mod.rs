@@ -1,13 +1,7 @@
-//! Decides which job a command line continues, whether the line is refused, and which other jobs' work it may repeat.
-//! No I/O.
+//! Decides which job a command line continues, and whether the line is refused. No I/O.
 
 use crate::run::session::feed::Content;
 use std::cmp::Reverse;
-use wq_job::record::Kinship;
-
-/// The maximum number of stored jobs that are searched in order to warn that a finished input runs again. The limit
-/// applies separately to superseded jobs with the same command line, and to jobs with a similar command line.
-const MAX_SIMILAR: usize = 8;
 
 /// The facts that decide whether `--resume COMMAND` starts a job, continues a job, or is refused. Every job index in
 /// this module refers to `jobs`.
@@ -33,9 +27,8 @@ pub struct LineFacts {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct JobFacts {
-    /// How the job relates to this invocation's command line. If the invocation names a job, only that job is
-    /// `SameLine`.
-    pub kinship: Option<Kinship>,
+    /// Whether the job has this invocation's command line. If the invocation names a job, only that job counts as such.
+    pub is_of_line: bool,
     /// When the job started or was last resumed with an input list, in milliseconds since 1970.
     pub started_ms: u64,
     /// A time in milliseconds since 1970 at which this job started over. The successes of jobs with the same command
@@ -48,10 +41,6 @@ pub struct JobFacts {
     /// Whether the job belongs to the current working directory.
     pub is_here: bool,
     pub has_same_command: bool,
-    /// Whether `--resume COMMAND` has run the job, and this command line only adds or removes words of its command.
-    pub is_edited: bool,
-    /// Whether `--resume COMMAND` has run the job, and this command line replaces exactly one word of its command.
-    pub is_variant: bool,
     pub memory: Memory,
     pub has_ended: bool,
     pub is_running: bool,
@@ -75,35 +64,14 @@ pub enum Memory {
 pub enum Action {
     Refuse(Refusal),
     Start {
-        /// An unfinished job with a different command line, which the user may have meant to correct.
-        unfinished: Option<usize>,
-        similar: Vec<(usize, Similarity)>,
+        /// A finished job of this command line that cannot be continued, because an earlier release has left it.
+        obsolete: Option<usize>,
     },
     Continue {
         job: usize,
         /// The indexes of the jobs whose outcomes decide which inputs are done, the latest first. They include `job`.
         consulted: Vec<usize>,
-        similar: Vec<(usize, Similarity)>,
     },
-}
-
-/// Why an input may run again although a stored job has done it. The reason is shown in a warning for the first input
-/// that runs again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Similarity {
-    /// The job's results count, but the new list may spell the same input differently, such as `./a` for `a`.
-    Spelling,
-    /// A newer job with the same command line has started over, without `--resume`.
-    StartedOver,
-    /// The job has stored the input's output but never printed it, and a different job is being resumed.
-    HeldOutput,
-    /// The job is from an earlier release, which did not store which inputs it had.
-    EarlierRelease,
-    OtherReading,
-    SameDirectory,
-    Moved,
-    /// The job's command has a few words more or less.
-    Edited,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,7 +111,7 @@ pub fn decide(facts: &Facts) -> Action {
     // A finished job from an earlier release cannot be continued: it has no work left, and did not store which inputs
     // it has done.
     let is_obsolete = |job: &JobFacts| job.memory == Memory::EarlierRelease && job.has_ended;
-    let action = match facts.latest_index(JobFacts::is_of_line) {
+    let action = match facts.latest_index(|job| job.is_of_line) {
         Some(latest) if facts.line.is_named || !is_obsolete(&facts.jobs[latest]) => {
             continue_line(facts, latest)
         }
@@ -152,31 +120,12 @@ pub fn decide(facts: &Facts) -> Action {
     action.unwrap_or_else(Action::Refuse)
 }
 
-/// Decides how to start a new job. `obsolete` is the index of a finished job of this command line that an earlier
-/// release has left, and that cannot be continued.
 fn start(facts: &Facts, obsolete: Option<usize>) -> Result<Action, Refusal> {
     check_joblog(facts, &[])?;
-    if facts.line.is_named {
-        return Ok(Action::Start {
-            unfinished: None,
-            similar: Vec::new(),
-        });
+    if !facts.line.is_named {
+        check_missing_command(facts)?;
     }
-    check_missing_command(facts)?;
-
-    // List the jobs whose finished inputs the new job may repeat.
-    let mut similar = Vec::new();
-    similar.extend(obsolete.map(|index| (index, Similarity::EarlierRelease)));
-    similar.extend(of_other_lines(facts));
-    if !is_recurring_step(facts) {
-        let edited = facts.latest_index(|job| job.is_here && job.is_edited);
-        similar.extend(edited.map(|index| (index, Similarity::Edited)));
-    }
-
-    Ok(Action::Start {
-        unfinished: job_to_correct(facts),
-        similar,
-    })
+    Ok(Action::Start { obsolete })
 }
 
 /// Refuses a list without a command if the directory's latest job has a command, because the list is probably meant
@@ -191,47 +140,16 @@ fn check_missing_command(facts: &Facts) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Whether the command seems to be a script's step with a date in it: an earlier job differs in only one word. Such a
-/// step is a new job every night, and must not warn each time that it resembles another step of the script.
-fn is_recurring_step(facts: &Facts) -> bool {
-    facts.jobs.iter().any(|job| job.is_here && job.is_variant)
-}
-
-/// Returns the index of an unfinished job whose command the user may have meant to correct.
-fn job_to_correct(facts: &Facts) -> Option<usize> {
-    let is_stopped = |job: &JobFacts| !job.has_ended && !job.is_running;
-    facts.latest_index(|job| job.is_here && is_stopped(job) && job.memory == Memory::Digests)
-}
-
-/// Decides which job of this command line to continue, and which other jobs' finished inputs may run again.
-/// `latest_index` selects the line's latest job. Fails if the line cannot be continued now.
+/// Decides which job of this command line to continue. `latest_index` selects the line's latest job. Fails if the line
+/// cannot be continued now.
 fn continue_line(facts: &Facts, latest_index: usize) -> Result<Action, Refusal> {
     check_can_continue(facts, latest_index)?;
     let (consulted, hidden) = jobs_of_line(facts);
     check_running_jobs(facts, &consulted)?;
     check_joblog(facts, &[&consulted[..], &hidden].concat())?;
 
-    let chosen_index = best_to_continue(facts, &consulted).unwrap_or(latest_index);
-
-    // For each related job, give the reason why an input that it has done may run again.
-    let mut similar = Vec::new();
-    for &index in consulted.iter().chain(hidden.iter().take(MAX_SIMILAR)) {
-        let similarity = if index != chosen_index && facts.jobs[index].holds_output {
-            Similarity::HeldOutput
-        } else if index == latest_index {
-            Similarity::Spelling
-        } else {
-            Similarity::StartedOver
-        };
-        similar.push((index, similarity));
-    }
-    similar.extend(of_other_lines(facts));
-
-    Ok(Action::Continue {
-        job: chosen_index,
-        consulted,
-        similar,
-    })
+    let job = best_to_continue(facts, &consulted).unwrap_or(latest_index);
+    Ok(Action::Continue { job, consulted })
 }
 
 /// Fails if a running job among `consulted` may share inputs with the new list. Those inputs could run twice at once.
@@ -281,7 +199,7 @@ fn jobs_of_line(facts: &Facts) -> (Vec<usize>, Vec<usize>) {
     let mut since_ms = 0;
 
     let jobs = facts.jobs.iter().enumerate();
-    for (index, job) in jobs.filter(|(_, job)| job.is_of_line()) {
+    for (index, job) in jobs.filter(|(_, job)| job.is_of_line) {
         if job.memory != Memory::Digests {
             // This job has not stored the hashes of its inputs, so it may have run any input again and failed. The
             // successes of all older jobs are therefore ignored.
@@ -296,27 +214,13 @@ fn jobs_of_line(facts: &Facts) -> (Vec<usize>, Vec<usize>) {
     (consulted, hidden)
 }
 
-/// Returns the latest jobs that have the same command, but another directory, quoting or way of reading inputs.
-fn of_other_lines(facts: &Facts) -> impl Iterator<Item = (usize, Similarity)> {
-    let similar = facts.jobs.iter().enumerate().filter_map(|(index, job)| {
-        let similarity = match job.kinship? {
-            Kinship::SameLine => return None,
-            Kinship::OtherReading => Similarity::OtherReading,
-            Kinship::SameDirectory => Similarity::SameDirectory,
-            Kinship::Moved => Similarity::Moved,
-        };
-        Some((index, similarity))
-    });
-    similar.take(MAX_SIMILAR)
-}
-
 /// Fails if `--joblog` names a non-empty file that none of the `own` jobs has written.
 fn check_joblog(facts: &Facts, own: &[usize]) -> Result<(), Refusal> {
     if !facts.line.has_used_joblog || own.iter().any(|index| facts.jobs[*index].owns_joblog) {
         return Ok(());
     }
 
-    let owner = facts.latest_index(|job| (job.is_here || job.kinship.is_some()) && job.owns_joblog);
+    let owner = facts.latest_index(|job| (job.is_here || job.is_of_line) && job.owns_joblog);
     Err(Refusal::ForeignJoblog(owner))
 }
 
@@ -333,12 +237,6 @@ impl Facts {
     /// Returns the index of the latest job that meets the `condition`.
     fn latest_index(&self, condition: impl Fn(&JobFacts) -> bool) -> Option<usize> {
         self.jobs.iter().position(condition)
-    }
-}
-
-impl JobFacts {
-    pub fn is_of_line(&self) -> bool {
-        self.kinship == Some(Kinship::SameLine)
     }
 }
 

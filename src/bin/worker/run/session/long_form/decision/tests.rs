@@ -1,4 +1,3 @@
-use super::Similarity::*;
 use super::*;
 
 /// Builds facts from a description of the line, and of the jobs from the latest on, separated by semicolons.
@@ -21,7 +20,7 @@ fn facts(line: &str, jobs: &str) -> Facts {
 
 fn job((description, started_ms): (&str, u64)) -> JobFacts {
     let mut job = JobFacts {
-        kinship: Some(Kinship::SameLine),
+        is_of_line: true,
         started_ms,
         is_here: true,
         has_same_command: true,
@@ -38,13 +37,9 @@ fn job((description, started_ms): (&str, u64)) -> JobFacts {
             "too-long" => job.memory = Memory::TooLong,
             "groups" => job.group = Some(2),
             "joblog" => job.owns_joblog = true,
-            "other-command" => (job.kinship, job.has_same_command) = (None, false),
-            "edited" => job.is_edited = true,
-            "not-named" => job.kinship = None,
-            "-0" => job.kinship = Some(Kinship::OtherReading),
-            "elsewhere" => (job.kinship, job.is_here) = (None, false),
-            "visited" => (job.kinship, job.is_here) = (Some(Kinship::SameDirectory), false),
-            "moved" => (job.kinship, job.is_here) = (Some(Kinship::Moved), false),
+            "other-command" => (job.is_of_line, job.has_same_command) = (false, false),
+            "not-named" => job.is_of_line = false,
+            "elsewhere" => (job.is_of_line, job.is_here) = (false, false),
             number => job.listed = number.parse().unwrap(),
         }
     }
@@ -52,26 +47,16 @@ fn job((description, started_ms): (&str, u64)) -> JobFacts {
 }
 
 #[test]
-fn a_new_job_knows_what_it_may_repeat() {
-    for (line, jobs, unfinished, similar) in [
-        ("", "", None, &[][..]),
-        ("", "elsewhere ended", None, &[]),
-        ("", "moved ended", None, &[(0, Moved)]),
-        ("", "visited ended", None, &[(0, SameDirectory)]),
-        ("", "-0 ended", None, &[(0, OtherReading)]),
-        ("", "0.5.0 ended; ended", None, &[(0, EarlierRelease)]),
-        ("", "other-command", Some(0), &[]),
-        ("", "other-command running", None, &[]),
-        ("named", "not-named", None, &[]),
-        ("", "other-command edited ended", None, &[(0, Edited)]),
-        ("", "elsewhere edited ended", None, &[]),
-        ("named", "other-command edited ended", None, &[]),
+fn a_line_without_a_job_starts_one() {
+    for (line, jobs, obsolete) in [
+        ("", "", None),
+        ("", "elsewhere ended", None),
+        ("", "0.5.0 ended; ended", Some(0)),
+        ("", "other-command", None),
+        ("", "other-command running", None),
+        ("named", "not-named", None),
     ] {
-        let similar = similar.to_vec();
-        let expected = Action::Start {
-            unfinished,
-            similar,
-        };
+        let expected = Action::Start { obsolete };
         assert_eq!(decide(&facts(line, jobs)), expected, "{line}: {jobs}");
     }
 }
@@ -127,31 +112,10 @@ fn the_job_with_most_of_the_list_is_continued() {
         ),
         ("-q", "ended; not-named ended", 0, &[0]),
     ] {
-        let Action::Continue { job, consulted, .. } = decide(&facts("", jobs)) else {
+        let Action::Continue { job, consulted } = decide(&facts("", jobs)) else {
             panic!("{case}");
         };
         assert_eq!((job, &*consulted), (expected, expected_consulted), "{case}");
-    }
-}
-
-#[test]
-fn a_continued_job_knows_what_it_may_repeat() {
-    for (jobs, expected) in [
-        ("ended", &[Spelling][..]),
-        ("30; 30", &[Spelling, StartedOver]),
-        ("cut-short 1; ended 20", &[Spelling, StartedOver]),
-        ("ended; other-command edited ended", &[Spelling]),
-        ("held 5; held 2", &[Spelling, HeldOutput]),
-        (
-            "ended; -0; moved; elsewhere",
-            &[Spelling, OtherReading, Moved],
-        ),
-    ] {
-        let Action::Continue { similar, .. } = decide(&facts("", jobs)) else {
-            panic!("{jobs}");
-        };
-        let expected: Vec<_> = expected.iter().copied().enumerate().collect();
-        assert_eq!(similar, expected, "{jobs}");
     }
 }
 
@@ -161,7 +125,7 @@ fn a_line_that_could_repeat_or_overwrite_something_is_refused() {
         ("", "running groups", Refusal::Running(0)),
         ("", "ended 1; running 20", Refusal::Running(1)),
         ("pipe", "ended 1; running 0", Refusal::Running(1)),
-        ("joblog", "moved joblog", Refusal::ForeignJoblog(Some(0))),
+        ("joblog", "elsewhere joblog", Refusal::ForeignJoblog(None)),
         ("", "0.5.0", Refusal::NoDigests(0)),
         ("named", "0.5.0 ended", Refusal::NoDigests(0)),
         ("", "too-long ended", Refusal::NoDigests(0)),
