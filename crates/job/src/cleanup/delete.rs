@@ -9,8 +9,8 @@ use crate::store::{Job, Lock};
 use serde_json::json;
 use wq_admin::{self as admin, AdminAction, Consent};
 use wq_amqp::connector::Connector;
+use wq_base::output::Report;
 use wq_base::output::progress::SendBar;
-use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, Kind, counted};
 use wq_observer::observe::Leftovers;
 use wq_options::name::Name;
@@ -136,9 +136,7 @@ pub fn delete_remaining_queues(
     report: &Report,
 ) -> Result<(), Fault> {
     let config = deletion_config(connector, job, report)?;
-    let quiet = report.for_thread(Verbosity::Quiet);
-
-    match admin::delete(&config, &quiet) {
+    match admin::delete(&config, report) {
         Ok(()) => Ok(()),
         Err(fault) if has_no_queue(&fault) => Ok(()),
         Err(fault) => Err(fault),

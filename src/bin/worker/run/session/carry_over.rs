@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use wq_admin as admin;
 use wq_amqp::connector::Connector;
-use wq_base::output::{Report, Verbosity};
+use wq_base::output::Report;
 use wq_base::{Fault, sleep_until};
 use wq_job::broker::admin_config;
 use wq_job::progress::added_workers::AddedWorkers;
@@ -86,10 +86,9 @@ pub fn cancel(ids: Vec<String>, job: &Job, connector: &Connector, report: &Repor
         return;
     }
 
-    let quiet = report.for_thread(Verbosity::Quiet);
     let config = admin_config(&connector.without_retries(), &job.name);
     // After an error, those commands simply run to their end.
-    let _ = config.and_then(|config| admin::cancel(&config, Cancelled::Ids(ids), &quiet));
+    let _ = config.and_then(|config| admin::cancel(&config, Cancelled::Ids(ids), report));
 }
 
 fn survey(config: &admin::Config) -> Result<Survey, Fault> {

@@ -9,7 +9,7 @@ use crate::run::line::command::takes_input_as_argument;
 use crate::run::reporting::summary::{Observed, Summary};
 use std::time::Instant;
 use wq_admin as admin;
-use wq_base::output::{Report, Verbosity};
+use wq_base::output::Report;
 use wq_base::{ExitCode, Fault, Kind};
 use wq_job::broker::{Broker, with_connection};
 use wq_job::progress::figures::{Figures, Progress};
@@ -227,10 +227,9 @@ impl Conclusion<'_> {
             return Ok(false);
         };
 
-        let quiet = report.for_thread(Verbosity::Quiet);
         match deletion {
-            Deletion::Empty => admin::delete_if_empty(config, &quiet),
-            Deletion::Mistyped => admin::delete(config, &quiet).map(|()| true),
+            Deletion::Empty => admin::delete_if_empty(config, report),
+            Deletion::Mistyped => admin::delete(config, report).map(|()| true),
         }
     }
 

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use work_queue::cli::Common;
 use wq_admin::{self as admin, Selection};
 use wq_amqp::Connection;
-use wq_base::output::{Report, Verbosity};
+use wq_base::output::Report;
 use wq_base::{ExitCode, Fault, Kind, sleep_until};
 use wq_job::broker::{Broker, admin_config, with_connection};
 use wq_job::progress::added_workers::AddedWorkers;
@@ -304,9 +304,8 @@ fn clear_dead_letters(
         ..Selection::default()
     };
 
-    let quiet = report.for_thread(Verbosity::Quiet);
-    admin::drop_letters(config, &earlier, &quiet)?;
-    admin::replay_letters(config, &Selection::default(), &quiet)
+    admin::drop_letters(config, &earlier, report)?;
+    admin::replay_letters(config, &Selection::default(), report)
 }
 
 /// Fails if `job` cannot move to `broker` because an unrelated job or queue there has its name.
@@ -397,8 +396,7 @@ fn cancel_earlier_tasks(
 ) -> Result<(), Fault> {
     report.note("other workers are connected; cancelling the tasks of the earlier list");
     let batch = Cancelled::Batch(record.batches().latest().to_owned());
-    let quiet = report.for_thread(Verbosity::Quiet);
-    match admin::cancel(config, batch, &quiet) {
+    match admin::cancel(config, batch, report) {
         Err(fault) if fault.kind == Kind::Interrupted => return Err(fault),
         Err(fault) => report.warn_always(&format!("{fault}; those workers may run an input again")),
         Ok(()) => {}

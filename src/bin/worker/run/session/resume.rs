@@ -12,7 +12,7 @@ use crate::run::reporting::joblog;
 use crate::run::selection::select_job;
 use work_queue::cli::Common;
 use wq_admin::{self as admin, Selection};
-use wq_base::output::{Report, Verbosity};
+use wq_base::output::Report;
 use wq_base::{ExitCode, Fault, Kind, counted, interrupt_handle, working_directory};
 use wq_job::broker::{Broker, admin_config, with_connection};
 use wq_job::directory::{exec_in_directory, relocate};
@@ -163,8 +163,7 @@ fn replay_dead_letters(
     let connector = client.connector(admin::RETRY_FOR, &signals.first, None)?;
     let config = admin_config(&connector, &job.name)?;
 
-    let quiet = report.for_thread(Verbosity::Quiet);
-    admin::replay_letters(&config, &Selection::default(), &quiet)
+    admin::replay_letters(&config, &Selection::default(), report)
 }
 
 /// Gives the job the `given` options, and any command or job log of the `request`. Fails if no worker could start.
