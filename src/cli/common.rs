@@ -175,6 +175,15 @@ impl Common {
         }
     }
 
+    /// Returns the options of a worker of the job `queue`. The job has created its queue, so no type is asked for.
+    #[must_use]
+    pub fn for_job(&self, queue: QueueName) -> Self {
+        Self {
+            queue_type: None,
+            ..self.for_queue(queue, self.url())
+        }
+    }
+
     /// Replaces the URLs of `--url` or `AMQP_URL`.
     pub fn set_url(&mut self, url: &str) {
         self.url = Some(vec![url.to_owned()]);
@@ -199,11 +208,6 @@ impl Common {
     /// Whether `--history` or the variable `TASK_HISTORY` asks for a record of the tasks that are sent and run.
     pub fn records_history(&self) -> bool {
         self.history || history_variable() == Some(true)
-    }
-
-    /// Turns on `--history`.
-    pub(crate) fn enable_history(&mut self) {
-        self.history = true;
     }
 
     /// Warns if `TASK_HISTORY` has an unknown value. Such a value is not an error, because a script may

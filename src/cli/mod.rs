@@ -11,7 +11,6 @@ mod generate;
 mod home;
 mod manual;
 mod parse;
-mod reparse;
 mod tab_completion;
 
 pub use artifact::Generate;
@@ -19,7 +18,6 @@ pub use choices::Choices;
 pub use common::{Common, QUEUE_TYPES};
 pub use definition::CommandLine;
 pub use home::{home_correction, literal_home};
-pub use reparse::parse_options;
 pub use wq_base::without_password;
 pub use wq_options::GivenOption;
 

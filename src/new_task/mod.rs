@@ -3,7 +3,7 @@
 
 mod args;
 
-pub use args::NewTaskArgs;
+pub use args::{ListArgs, NewTaskArgs};
 
 use wq_base::ExitCode;
 use wq_base::output::Report;

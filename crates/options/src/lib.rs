@@ -1,7 +1,7 @@
 //! Options as the words that the user has typed. A job stores them in this form, and the hosts of `-S` receive them.
 //!
 //! This crate defines no option, and parses no value. It names clap only in [`GivenOption::all`], which reads a parsed
-//! command line, and which the library has released as a method of that type.
+//! command line.
 //!
 //! - [`GivenOption`] is one occurrence of an option.
 //! - [`name`] finds an option of `worker run` among such words.

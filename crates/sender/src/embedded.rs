@@ -1,12 +1,14 @@
 //! Sends a list of tasks on behalf of `worker run`, which itself handles the signals and reports the totals.
 
-use crate::config::{Config, Mode};
+use crate::config::{ResultMode, ResultsConfig, SendConfig};
 use crate::input::{Chunk, Filter, ListRecord, ListSource, Pending, Selection, TaskList};
+use crate::joblog::LogMode;
 use crate::recorder::Recorder;
-use crate::reporter::{Positions, Reporter};
-use crate::results::Printer;
+use crate::reporter::{Positions, Reporter, ReporterConfig};
+use crate::results::{Printer, PrinterConfig, ResultFormat};
 use crate::send;
 use crate::send::Components;
+use crate::{EmptyRecords, Halt};
 use std::collections::VecDeque;
 use std::mem;
 use std::num::NonZeroU32;
@@ -14,16 +16,32 @@ use std::time::Duration;
 use wq_amqp::connector::Connector;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, concurrently, counted};
-use wq_queue::queues::WorkQueue;
-use wq_queue::task::headers;
+use wq_queue::queues::{Destination, WorkQueue};
+use wq_queue::task::{TaskOptions, headers, trace_headers};
 
 /// The maximum number of waiting tasks when the list is a pipe. An endless pipe would otherwise fill the broker's disk.
 const MAX_BACKLOG: u32 = 1_000_000;
 
+/// The maximum number of unconfirmed tasks.
+const WINDOW: NonZeroU32 = NonZeroU32::new(1000).unwrap();
+
+/// A year, because a broker that blocks publishing, as during a memory alarm, must not cut the list short.
+const CONFIRM_TIMEOUT: Duration = Duration::from_hours(365 * 24 + 6);
+
+/// How a job's list is read.
+#[derive(Clone)]
+pub struct ListConfig {
+    pub source: ListSource,
+    pub group: Option<NonZeroU32>,
+    pub empty: EmptyRecords,
+}
+
 /// A list of tasks that has been opened but not yet sent.
 pub struct List {
-    config: Config,
-    source: ListSource,
+    config: ListConfig,
+    positions: Positions,
+    /// The value of the header that says how the job's command gets an input.
+    passing: &'static str,
     input: TaskList,
     /// The totals, such as bytes and skipped lines, of the input that [`Self::read`] has already consumed.
     read_ahead: Chunk,
@@ -31,38 +49,22 @@ pub struct List {
 }
 
 impl List {
-    /// Opens the list of tasks that `config` names. Blocks until a named pipe has a writer, and while
-    /// a CSV file is validated.
-    pub fn open(config: impl Into<Config>, report: &Report) -> Result<Self, Fault> {
-        // Adapt the settings of `new_task` to `worker run`: leave out the hints that are meant for `new_task`, mark the
-        // tasks as those of a job, and always mention skipped empty lines.
-        let mut config = config.into();
-        config.reporter.suggests_cancelling = false;
-        config.send.notes_leftovers = false;
-        config.task.run = Some(headers::ON_STDIN);
-        if matches!(config.reporter.positions, Positions::Unused) {
-            config.reporter.positions = Positions::Announced;
-        }
-
-        let Mode::Bulk(files) = &config.mode else {
-            return Err(Fault::new(Kind::Config, "no list is given"));
-        };
-        let list = TaskList::open(&files.source, files.group, files.empty)?;
-        if list.size().is_none() {
-            // A list of unknown size, such as a pipe, may be endless, so limit the number of waiting tasks.
-            config.send.max_backlog = NonZeroU32::new(MAX_BACKLOG);
-            config.send.backlog_timeout = Duration::MAX;
-            config.send.is_backlog_implied = true;
-        }
-
-        if let Some(prompt) = files.source.terminal_prompt() {
+    /// Opens the list. Blocks until a named pipe has a writer, and while a CSV file is validated.
+    pub fn open(config: ListConfig, report: &Report) -> Result<Self, Fault> {
+        let input = TaskList::open(&config.source, config.group, config.empty)?;
+        if let Some(prompt) = config.source.terminal_prompt() {
             report.note(&prompt);
         }
+
         Ok(Self {
-            source: files.source.clone(),
-            had_writer: list.size().is_none() && !files.source.has_writer_ended(),
+            had_writer: input.size().is_none() && !config.source.has_writer_ended(),
+            positions: match config.group {
+                Some(_) => Positions::Used,
+                None => Positions::Announced,
+            },
+            passing: headers::ON_STDIN,
             config,
-            input: list,
+            input,
             read_ahead: Chunk::default(),
         })
     }
@@ -91,13 +93,13 @@ impl List {
 
     /// Turns on the warning about skipped empty lines, for a run whose outputs must line up with the list.
     pub fn keep_order(&mut self) {
-        self.config.reporter.positions = Positions::Used;
+        self.positions = Positions::Used;
     }
 
     /// Sets a header on the tasks which says that `worker run` passes each input to the command as an argument rather
     /// than on stdin. Workers that are added to the job later read this header.
     pub fn pass_as_arguments(&mut self) {
-        self.config.task.run = Some(headers::AS_ARGUMENT);
+        self.passing = headers::AS_ARGUMENT;
     }
 
     /// Whether the list comes from a pipe or a terminal, and so may never end.
@@ -111,7 +113,7 @@ impl List {
     }
 
     pub fn is_typed(&self) -> bool {
-        self.source.terminal_prompt().is_some()
+        self.config.source.terminal_prompt().is_some()
     }
 
     /// Sends the rest of the list to `queue`, with the batch ID `batch`. `filter` may add, remove or renumber the
@@ -121,18 +123,17 @@ impl List {
     /// Returns the number of published tasks, and an error if the list was not sent completely. After a complete list,
     /// `on_complete` is called at once, without waiting for the records of `--history` to be written.
     pub fn send(
-        mut self,
+        self,
         (queue, batch): (WorkQueue, u64),
         filter: Filter,
         connector: &Connector,
         report: &mut Report,
         on_complete: impl FnOnce() -> Result<(), Fault> + Send,
     ) -> (u64, Result<(), Fault>) {
-        self.config.send.queue = queue.clone();
-        self.config.reporter.queue = queue;
-        self.config.task.batch = Some(batch);
+        let send_config = self.send_config(queue.clone());
+        let reporter_config = self.reporter_config(queue);
+        let task_options = self.task_options(batch);
 
-        let config = &self.config;
         let size = self.input.size();
         let pipe = self.input.pipe();
         let group_guard = self.input.group_guard();
@@ -140,7 +141,7 @@ impl List {
         let input = self.input.unread(self.read_ahead).filtered(filter);
 
         let chunks = input.read_in_background(Selection::default());
-        let printer = Printer::open(&config.printer, report);
+        let printer = Printer::open(&no_printing(), report);
         let chunks = match chunks {
             Ok(chunks) => chunks,
             Err(fault) => return (0, Err(fault)),
@@ -151,15 +152,15 @@ impl List {
         };
 
         let mut parts = Components {
-            pending: Pending::list(chunks, size, pipe, &config.task),
+            pending: Pending::list(chunks, size, pipe, &task_options),
             recorder: Recorder::default(),
             history: None,
             printer,
-            reporter: Reporter::new(&config.reporter, report),
+            reporter: Reporter::new(&reporter_config, report),
         };
 
-        let send_outcome = send::open_history(&config.send, connector, &mut parts)
-            .and_then(|()| send::publish(&config.send, &config.results, connector, &mut parts));
+        let send_outcome = send::open_history(&send_config, connector, &mut parts)
+            .and_then(|()| send::publish(&send_config, &no_results(), connector, &mut parts));
         // Make `--group` stop waiting for more lines.
         drop(group_guard);
         parts.warn_about_input();
@@ -168,6 +169,71 @@ impl List {
         let published = parts.recorder.counts().sent;
         let outcome = finish_sending(&mut parts, &send_outcome, on_complete);
         (published, outcome)
+    }
+
+    fn send_config(&self, queue: WorkQueue) -> SendConfig {
+        // A list of unknown size, such as a pipe, may be endless, so limit the number of waiting tasks.
+        let max_backlog = if self.may_stall() {
+            NonZeroU32::new(MAX_BACKLOG)
+        } else {
+            None
+        };
+
+        SendConfig {
+            queue,
+            destination: Destination::Work,
+            is_list: true,
+            notes_leftovers: false,
+            has_priority: false,
+            window: WINDOW,
+            confirm_timeout: CONFIRM_TIMEOUT,
+            max_backlog,
+            backlog_timeout: Duration::MAX,
+            is_backlog_implied: max_backlog.is_some(),
+            records_history: true,
+        }
+    }
+
+    fn reporter_config(&self, queue: WorkQueue) -> ReporterConfig {
+        ReporterConfig {
+            queue,
+            waits: false,
+            suggests_cancelling: false,
+            positions: self.positions,
+            output_dir: None,
+            joblog: None,
+        }
+    }
+
+    fn task_options(&self, batch: u64) -> TaskOptions {
+        TaskOptions {
+            batch: Some(batch),
+            run: Some(self.passing),
+            headers: trace_headers(&[], |name| std::env::var(name).ok()),
+            has_key: true,
+            group: self.config.group,
+            ..TaskOptions::default()
+        }
+    }
+}
+
+/// A job gets its outcomes from its workers, and not as results.
+fn no_results() -> ResultsConfig {
+    ResultsConfig {
+        mode: ResultMode::Ignore,
+        wait_timeout: None,
+        expires: Duration::ZERO,
+        halt: Halt::default(),
+        ahead: None,
+    }
+}
+
+fn no_printing() -> PrinterConfig {
+    PrinterConfig {
+        format: ResultFormat::default(),
+        keep_order: false,
+        joblog: None,
+        log_mode: LogMode::Overwrite,
     }
 }
 

@@ -32,7 +32,7 @@ mod unsent;
 
 pub use config::{BodySource, BulkConfig, Config, Mode, ResultMode, ResultsConfig, SendConfig};
 pub use counts::ResultCounts;
-pub use embedded::List;
+pub use embedded::{List, ListConfig};
 pub use halt::{Halt, HaltMode};
 pub use input::{
     CombinedList, CsvOptions, EmptyRecords, Filter, Filtered, Link, ListRecord, ListSource,

@@ -9,9 +9,8 @@ use wq_queue::queues::Destination;
 use wq_queue::task::{TaskOptions, trace_headers};
 use wq_sender::joblog::{LogMode, Resend};
 use wq_sender::{
-    BodySource, BulkConfig, Config, CsvOptions, EmptyRecords, ListSource, Mode, Positions,
-    PrinterConfig, Quotes, ReporterConfig, ResultFormat, ResultMode, ResultsConfig, SendConfig,
-    check_distinct, hints,
+    BodySource, BulkConfig, Config, ListSource, Mode, Positions, PrinterConfig, ReporterConfig,
+    ResultFormat, ResultMode, ResultsConfig, SendConfig, check_distinct, hints,
 };
 
 /// The longest expiry that every RabbitMQ accepts, ten years. Named results have an expiry at all because `worker delete`
@@ -25,8 +24,8 @@ impl NewTaskArgs {
     /// Fails if an option that writes a file names the same file as another option.
     pub(in crate::new_task) fn check_files(&self) -> Result<(), Fault> {
         let mut read = vec![
-            ("--file", &self.file),
-            ("--csv", &self.csv),
+            ("--file", &self.list.file),
+            ("--csv", &self.list.csv),
             ("--body-file", &self.body_file),
         ];
         read.extend(self.common.files());
@@ -123,12 +122,8 @@ impl NewTaskArgs {
         if let Some(source) = self.list_source() {
             return Mode::Bulk(BulkConfig {
                 source,
-                group: self.group,
-                empty: if self.keep_empty {
-                    EmptyRecords::Keep
-                } else {
-                    EmptyRecords::Skip
-                },
+                group: self.list.group,
+                empty: self.list.empty_records(),
                 unsent: self.unsent.clone(),
                 skip_sent: self.skip_sent.clone(),
                 metrics_file: self.metrics_file.clone(),
@@ -142,7 +137,7 @@ impl NewTaskArgs {
     }
 
     fn positions(&self) -> Positions {
-        if self.group.is_some() || self.keep_order || self.output_dir.is_some() {
+        if self.list.group.is_some() || self.keep_order || self.output_dir.is_some() {
             Positions::Used
         } else if self.results.is_some() {
             Positions::MayBeUsed
@@ -154,32 +149,10 @@ impl NewTaskArgs {
     /// Returns where the list of tasks comes from, or `None` if the command line names no list.
     fn list_source(&self) -> Option<ListSource> {
         let separator = if self.null { b'\0' } else { b'\n' };
-        if !self.combined.is_empty() {
-            let lists = self.combined.clone();
-            return Some(ListSource::Combined { lists, separator });
-        }
-
-        if let Some(path) = self.file.clone() {
-            return Some(ListSource::Lines { path, separator });
-        }
-
-        if let Some(path) = self.csv.clone() {
-            let options = CsvOptions {
-                separator: self.csv_separator,
-                header_line: self.csv_header.map(u64::from),
-                columns: self.csv_columns.clone().map(|names| names.0),
-                quotes: if self.csv_no_quotes {
-                    Quotes::Literal
-                } else {
-                    Quotes::Enclose
-                },
-            };
-            return Some(ListSource::Csv { path, options });
-        }
-
         if self.each.is_empty() {
-            return None;
+            return self.list.source(separator);
         }
+
         let words = self.each.clone();
         Some(ListSource::Words { words, separator })
     }
@@ -198,7 +171,7 @@ impl NewTaskArgs {
             headers,
             id: self.id.clone(),
             has_key: send.records_history,
-            group: self.group,
+            group: self.list.group,
             content_type: self.content_type.clone(),
         }
     }
@@ -247,11 +220,5 @@ impl NewTaskArgs {
             joblog: self.joblog.clone(),
             log_mode: self.log_mode(),
         }
-    }
-}
-
-impl From<&NewTaskArgs> for Config {
-    fn from(args: &NewTaskArgs) -> Self {
-        args.config()
     }
 }

@@ -1,21 +1,22 @@
 //! `new_task`'s command line.
 
 mod convert;
-mod job;
+mod list;
 mod mistakes;
+
+pub use list::ListArgs;
 
 use crate::cli::{CommandLine, Common};
 use clap::{ArgGroup, Parser, ValueHint};
-use std::collections::HashSet;
 use std::ffi::OsString;
-use std::num::{NonZeroU32, NonZeroU64};
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
 use wq_amqp::connector::RetryFor;
 use wq_base::{duration, positive};
 use wq_queue::queues::ResultsName;
 use wq_queue::task::{Header, ShortString};
-use wq_sender::{CombinedList, Halt};
+use wq_sender::Halt;
 
 /// The usage lines of the help text, one for each form of the command line.
 const USAGE: &str = "new_task [OPTIONS] [MESSAGE]...
@@ -32,83 +33,29 @@ const USAGE: &str = "new_task [OPTIONS] [MESSAGE]...
 #[command(name = "new_task", version, max_term_width = 100, override_usage = USAGE, group = ArgGroup::new("receives").args(["wait", "collect"]), group = ArgGroup::new("keeps").args(["wait", "results"]))]
 pub struct NewTaskArgs {
     /// Words of the task's body, which is the data that the worker's command gets
-    #[arg(value_name = "MESSAGE")]
+    #[arg(value_name = "MESSAGE", conflicts_with_all = ListArgs::IDS)]
     words: Vec<OsString>,
 
     /// Read the body from FILE, byte for byte; `-` is stdin
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "words")]
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "words", conflicts_with_all = ListArgs::IDS)]
     body_file: Option<PathBuf>,
 
-    /// Send each line of FILE as a task; `-` is stdin
-    ///
-    /// Empty lines are skipped without --keep-empty. A carriage return before the newline is dropped.
-    /// Lines of stdin are sent as they arrive.
-    #[arg(short, long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with_all = ["words", "body_file", "id"], group = "list", help_heading = "Bulk")]
-    file: Option<PathBuf>,
-
     /// Send each WORD as a task, as in `--each *.jpg`; if a name may begin with a dash, write `--each ./*`
-    #[arg(long, value_name = "WORD", value_hint = ValueHint::FilePath, num_args = 1.., conflicts_with_all = ["words", "body_file", "id", "file"], group = "list", help_heading = "Bulk")]
+    #[arg(long, value_name = "WORD", value_hint = ValueHint::FilePath, num_args = 1.., conflicts_with_all = ["words", "body_file", "id", "file"], group = "list", help_heading = "Bulk", conflicts_with_all = ["csv_separator", "csv_header", "csv_columns", "csv_no_quotes"])]
     each: Vec<OsString>,
 
-    /// The lists of `worker run`, which take the place of --file.
-    #[arg(skip)]
-    combined: Vec<CombinedList>,
-
-    /// Send up to N lines as one task, which succeeds or fails as a whole
-    ///
-    /// Groups are for commands that read stdin. A placeholder is replaced with all lines of the group, as one
-    /// argument. A group of several lines cannot be passed to the command of `worker --lines`.
-    ///
-    /// Each line of a group ends with a newline, or with NUL under --null. A group is sent with fewer than N lines
-    /// if it reaches 8 MiB, or if no line has arrived from a pipe for a second. Counts, results and the job log
-    /// refer to groups, not to lines. When you resend the file of --unsent, give --group again.
-    #[arg(value_parser = positive::<NonZeroU32>, short = 'n', long, value_name = "N", requires = "list", conflicts_with_all = ["words", "body_file", "csv", "collect", "skip_sent", "tag"], help_heading = "Bulk")]
-    group: Option<NonZeroU32>,
-
-    /// Also send the empty lines, words or rows of a list, so that each task's number matches its position in the
-    /// list
-    #[arg(long, requires = "list", conflicts_with_all = ["words", "body_file", "collect"], help_heading = "Bulk")]
-    keep_empty: bool,
-
-    /// Send each row of a CSV file as a JSON object; `-` is stdin
-    ///
-    /// The header row supplies the keys, and all values are strings. The separator (comma, semicolon or tab) is
-    /// detected, and title lines above the header row are skipped. If FILE is a regular file, it is checked for
-    /// errors before anything is sent. See `worker --fields`.
-    ///
-    /// The spaces around a value are removed, unless the value is in quotes.
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with_all = ["words", "body_file", "id", "null", "collect"], group = "list", help_heading = "Bulk")]
-    csv: Option<PathBuf>,
-
-    /// With --csv: split fields at CHAR, or `tab` [default: detected]
-    #[arg(value_parser = csv_separator, long, value_name = "CHAR", requires = "csv", conflicts_with_all = ["words", "body_file", "file", "each", "collect"], help_heading = "Bulk")]
-    csv_separator: Option<u8>,
-
-    /// With --csv: read the header from line N and ignore the lines above it [default: detected]
-    #[arg(value_parser = csv_header, long, value_name = "N", requires = "csv", conflicts_with_all = ["words", "body_file", "file", "each", "collect"], help_heading = "Bulk")]
-    csv_header: Option<NonZeroU64>,
-
-    /// With --csv: name the columns of a file without a header, as in `file,width`
-    ///
-    /// With --csv-header, the names replace those in the file.
-    #[arg(value_parser = csv_columns, long, value_name = "NAMES", requires = "csv", conflicts_with_all = ["words", "body_file", "file", "each", "collect"], help_heading = "Bulk")]
-    csv_columns: Option<ColumnNames>,
-
-    /// With --csv: treat quotes as ordinary characters, as in the output of `paste` or awk
-    ///
-    /// Every value then loses the spaces around it. To keep them, use --file and the worker's --colsep instead.
-    #[arg(long, requires = "csv", conflicts_with_all = ["words", "body_file", "file", "each", "collect"], help_heading = "Bulk")]
-    csv_no_quotes: bool,
+    #[command(flatten)]
+    list: ListArgs,
 
     /// Record each task's body in FILE once it is sent and confirmed, and skip the bodies that FILE already has
     ///
     /// FILE is locked, so calls that use the same FILE run one after another. After a crash, a task may be sent
     /// twice, but an unsent task is never skipped.
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "list", conflicts_with_all = ["words", "body_file", "collect", "resume", "resume_failed"], help_heading = "Bulk")]
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "list", conflicts_with_all = ["words", "body_file", "collect", "resume", "resume_failed"], help_heading = "Bulk", conflicts_with_all = ["group"])]
     skip_sent: Option<PathBuf>,
 
     /// Tasks in FILE end with NUL and may contain newlines
-    #[arg(short = '0', long, requires = "list", conflicts_with_all = ["words", "body_file"], help_heading = "Bulk")]
+    #[arg(short = '0', long, requires = "list", conflicts_with_all = ["words", "body_file"], help_heading = "Bulk", conflicts_with_all = ["csv"])]
     null: bool,
 
     /// Pause sending while N tasks await the broker's confirmation
@@ -157,7 +104,7 @@ pub struct NewTaskArgs {
     /// You can interrupt --collect and continue on any machine. After a crash or `kill -9`, up to 64 results may be
     /// printed again (more with --keep-order). If several calls collect NAME at once, each result goes to only one
     /// of the calls. With --keep-order, these calls wait for each other, so a single call is faster.
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["wait", "results", "words", "file", "body_file"], help_heading = "Results")]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["wait", "results", "words", "file", "body_file"], help_heading = "Results", conflicts_with_all = ListArgs::IDS)]
     collect: Option<ResultsName>,
 
     /// With --collect: only count the results
@@ -180,7 +127,7 @@ pub struct NewTaskArgs {
     results_expire: Option<Duration>,
 
     /// Prefix each line of output with the task's body and a tab
-    #[arg(long, requires = "receives", help_heading = "Results")]
+    #[arg(long, requires = "receives", help_heading = "Results", conflicts_with_all = ["group"])]
     tag: bool,
 
     /// Write each task's stdout to DIR/NUMBER, and any stderr to DIR/NUMBER.err
@@ -243,7 +190,7 @@ pub struct NewTaskArgs {
     headers: Vec<Header>,
 
     /// Set the task's ID [default: a new UUID]
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", conflicts_with_all = ["file", "csv"])]
     id: Option<ShortString>,
 
     /// Set the content type of the body
@@ -265,36 +212,6 @@ pub struct NewTaskArgs {
 
     #[command(flatten, next_help_heading = "Broker")]
     common: Common,
-}
-
-fn csv_separator(text: &str) -> Result<u8, String> {
-    match text.as_bytes() {
-        b"tab" | b"\\t" | b"\t" => Ok(b'\t'),
-        [byte] if byte.is_ascii_punctuation() && *byte != b'"' => Ok(*byte),
-        _ => Err("it must be `tab` or one punctuation character other than a quote".to_owned()),
-    }
-}
-
-/// The value of `--csv-columns`: distinct names, none of them empty.
-#[derive(Clone, Debug)]
-struct ColumnNames(Vec<String>);
-
-fn csv_header(text: &str) -> Result<NonZeroU64, String> {
-    positive(text)
-        .map_err(|error| format!("{error}; for a file without a header, use --csv-columns NAMES"))
-}
-
-fn csv_columns(text: &str) -> Result<ColumnNames, &'static str> {
-    let names: Vec<String> = text.split(',').map(|name| name.trim().to_owned()).collect();
-
-    let mut seen = HashSet::new();
-    for name in &names {
-        if name.is_empty() || !seen.insert(name) {
-            return Err("it must be distinct names, separated by commas");
-        }
-    }
-
-    Ok(ColumnNames(names))
 }
 
 /// Parses `--delay`, where `0s` means no delay.

@@ -14,7 +14,7 @@ use wq_queue::task::TaskBody;
 const NAME_MAX: usize = 60;
 
 /// How results are rendered.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct ResultFormat {
     /// Whether each line of output is prefixed with the task's body (`--tag`).
     pub tag: bool,

@@ -3,7 +3,7 @@
 //! `args` declares the options, and converts them to the configurations of those two parts. `refusals` stops
 //! a command line that is certainly wrong.
 
-pub use args::{CommandArgs, HOST_LIST_TIP, WorkerArgs};
+pub use args::{BrokerArgs, CommandArgs, HOST_LIST_TIP, WorkerArgs};
 
 mod args;
 pub mod refusals;

@@ -4,7 +4,7 @@ use super::admin_args::AdminCommand;
 use super::broker_args::BrokerArgs;
 use super::{guesses, help_subcommand};
 use crate::consume::{HOST_LIST_TIP, WorkerArgs};
-use crate::run::{self, JobsArgs, RunArgs};
+use crate::run::{self, Call, JobsArgs, RunArgs};
 use clap::builder::Resettable;
 use clap::{Command, CommandFactory as _, Parser, Subcommand};
 use std::ffi::OsString;
@@ -181,8 +181,9 @@ impl CommandLine for EntryArgs {
         self.given.clone_from(&given);
 
         match &mut self.subcommand {
-            Some(WorkerCommand::Run(args)) => args.keep_options(given, self.job.clone()),
-            Some(WorkerCommand::Jobs(args)) => args.keep_options(given),
+            Some(WorkerCommand::Run(args)) => {
+                args.keep_options(given, self.job.clone(), self.worker.retry_for);
+            }
             _ => self.worker.keep_options(given),
         }
     }
@@ -232,6 +233,14 @@ impl EntryArgs {
             _ => return None,
         };
         Some(text.to_owned())
+    }
+
+    pub(super) fn call(&self) -> Call<'_> {
+        Call {
+            retry_for: self.worker.retry_for,
+            logs_progress: false,
+            given: &self.given,
+        }
     }
 
     /// Returns the value of a subcommand's `--management`.

@@ -51,17 +51,17 @@ pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
         Some(WorkerCommand::Jobs(jobs_args)) => {
             let common = &args.worker.common;
             let Some(name) = &args.job else {
-                return run::list_jobs(jobs_args, None, common, report);
+                return run::list_jobs(jobs_args, None, common, args.call(), report);
             };
             let (job, _, job_common) = run::locate_job(name, common, &args.given, report)?;
-            run::list_jobs(jobs_args, Some(&job.name), &job_common, report)
+            run::list_jobs(jobs_args, Some(&job.name), &job_common, args.call(), report)
         }
         Some(WorkerCommand::Broker(args)) => wq_private_broker::run(args.action(), report),
         // Without a subcommand, this process is a worker.
         None => {
             if let Some(name) = &args.job {
                 refusals::check_options(&args.given)?;
-                return run::join(name, &args.given, &args.worker.common, report);
+                return run::join(name, args.call(), &args.worker.common, report);
             }
             refusals::check_worker(&args.worker, &args.given)?;
             let _progress = progress_of_hosts(&args.worker, report);

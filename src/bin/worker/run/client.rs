@@ -1,6 +1,6 @@
 //! Starts the broker of a call if that is necessary, and connects to it with the call's options.
 
-use super::line::call::BrokerOptions;
+use crate::consume::BrokerArgs;
 use std::time::Duration;
 use work_queue::cli::Common;
 use wq_amqp::connector::{Connector, RetryFor};
@@ -8,18 +8,27 @@ use wq_base::output::Report;
 use wq_base::{Fault, Scheme, WhenInterrupted, request_stop};
 use wq_job::broker::{Broker, chooses_private};
 use wq_options::GivenOption;
-use wq_options::name::Name;
+use wq_options::scope::{Scope, within};
 use wq_private_broker as private;
 
 /// The minimum time for which a failed request is retried on the private broker (the RabbitMQ server that this program
 /// starts itself), so that the broker has time to restart.
 const RESTART_TIME: Duration = Duration::from_secs(60);
 
+/// The options of a call that [`Common`] lacks.
+#[derive(Clone, Copy)]
+pub struct Call<'a> {
+    pub retry_for: Option<RetryFor>,
+    pub logs_progress: bool,
+    /// All options as words, for the hosts and for suggested command lines.
+    pub given: &'a [GivenOption],
+}
+
 pub struct BrokerClient {
     pub broker: Broker,
     /// Monitors the private broker (the RabbitMQ server that this program starts itself) while a job runs on it.
     pub watch: Option<private::Watch>,
-    pub options: BrokerOptions,
+    pub options: BrokerArgs,
     /// Whether the call has `--progress`.
     pub logs_progress: bool,
     connection_name: String,
@@ -28,25 +37,17 @@ pub struct BrokerClient {
 impl BrokerClient {
     /// Like [`Self::for_job`], but fails at once if the private broker (the RabbitMQ server that this program starts
     /// itself) is chosen and has too little disk space to accept tasks.
-    pub fn for_new_job(
-        common: &Common,
-        given: &[GivenOption],
-        report: &Report,
-    ) -> anyhow::Result<Self> {
+    pub fn for_new_job(common: &Common, call: Call<'_>, report: &Report) -> anyhow::Result<Self> {
         if chooses_private(given_url(common).as_deref(), report) {
             private::check_space(report)?;
         }
-        Self::for_job(common, given, report)
+        Self::for_job(common, call, report)
     }
 
     /// Like [`Self::open`], but also keeps the private broker (the RabbitMQ server that this program starts itself)
     /// running, if that is the chosen broker. If it is lost for good, `worker run` stops as it does after a signal.
-    pub fn for_job(
-        common: &Common,
-        given: &[GivenOption],
-        report: &Report,
-    ) -> anyhow::Result<Self> {
-        let mut client = Self::open(common, given, report)?;
+    pub fn for_job(common: &Common, call: Call<'_>, report: &Report) -> anyhow::Result<Self> {
+        let mut client = Self::open(common, call, report)?;
         if client.broker.is_private {
             client.watch = Some(private::Watch::start(report, request_stop)?);
         }
@@ -55,32 +56,34 @@ impl BrokerClient {
 
     /// Chooses the broker at the user's URL or, by default, the user's private local broker, which is started if
     /// necessary.
-    pub fn open(common: &Common, given: &[GivenOption], report: &Report) -> anyhow::Result<Self> {
+    pub fn open(common: &Common, call: Call<'_>, report: &Report) -> anyhow::Result<Self> {
         let url = if chooses_private(given_url(common).as_deref(), report) {
             private::running_url(report)?
         } else {
             common.url()
         };
-        Ok(Self::at(&url, common, given, report)?)
+        Ok(Self::at(&url, common, call, report)?)
     }
 
     /// Chooses the broker without starting it, for callers that only read job records or suggest commands.
-    pub fn offline(common: &Common, given: &[GivenOption], report: &Report) -> Result<Self, Fault> {
-        Self::at(&common.url(), common, given, report)
+    pub fn offline(common: &Common, call: Call<'_>, report: &Report) -> Result<Self, Fault> {
+        Self::at(&common.url(), common, call, report)
     }
 
-    /// Describes the broker at `url`, without contacting it. `url` replaces any `--url` among the `given` options.
-    fn at(
-        url: &str,
-        common: &Common,
-        given: &[GivenOption],
-        report: &Report,
-    ) -> Result<Self, Fault> {
+    /// Describes the broker at `url`, without contacting it. `url` replaces any `--url`.
+    fn at(url: &str, common: &Common, call: Call<'_>, report: &Report) -> Result<Self, Fault> {
+        let mut options = BrokerArgs {
+            common: common.clone(),
+            retry_for: call.retry_for,
+            words: within(call.given, &[Scope::Credentials, Scope::Call]),
+        };
+        options.common.set_url(url);
+
         Ok(Self {
-            broker: Broker::new(given_url(common).as_deref(), given, report)?,
+            broker: Broker::new(given_url(common).as_deref(), call.given, report)?,
             watch: None,
-            options: BrokerOptions::new(given, url)?,
-            logs_progress: Name::Progress.is_in(given),
+            options,
+            logs_progress: call.logs_progress,
             connection_name: format!("worker {}", report.worker_id()),
         })
     }

@@ -1,8 +1,8 @@
 //! `worker jobs`: opens the broker, and has its jobs listed or deleted.
 
-use super::client::{BrokerClient, given_url};
+use super::client::{BrokerClient, Call, given_url};
 use super::line::args::JobsArgs;
-use super::line::command::takes_input_as_argument;
+use super::line::job_args::takes_input_as_argument;
 use work_queue::cli::Common;
 use wq_admin::management::Address;
 use wq_admin::{self as admin, Consent};
@@ -17,6 +17,7 @@ pub fn list_jobs(
     args: &JobsArgs,
     only: Option<&QueueName>,
     common: &Common,
+    call: Call<'_>,
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
     let url = given_url(common);
@@ -30,9 +31,9 @@ pub fn list_jobs(
         url,
         only,
         management: Address::given(args.management.clone())?,
-        deletion: deletion(args),
+        deletion: deletion(args, call),
     };
-    let client = match BrokerClient::open(common, &args.given, report) {
+    let client = match BrokerClient::open(common, call, report) {
         Ok(client) => client,
         Err(error) => {
             // Without a broker, show what the ledgers know before failing.
@@ -49,7 +50,7 @@ pub fn list_jobs(
     Ok(overview::run(&config, &client.broker, &connector, report)?)
 }
 
-fn deletion(args: &JobsArgs) -> Option<Deletion<'_>> {
+fn deletion<'a>(args: &JobsArgs, call: Call<'a>) -> Option<Deletion<'a>> {
     let consent = if args.yes {
         Consent::Given
     } else {
@@ -58,7 +59,7 @@ fn deletion(args: &JobsArgs) -> Option<Deletion<'_>> {
 
     Some(Deletion {
         older_than: args.delete_older_than?,
-        queue: Name::Queue.value(&args.given),
+        queue: Name::Queue.value(call.given),
         consent,
         takes_argument: takes_input_as_argument,
     })

@@ -1,8 +1,8 @@
 //! `worker run` and `worker jobs`: a whole job in one command.
 //!
 //! This module does what a careful script would: choose a broker and a new queue, send the list, work
-//! until the job is done, report, and clean up. The sender and the worker run in this process, from
-//! command lines that `line::plan` writes for them. [`wq_job`] has what a job stores.
+//! until the job is done, report, and clean up. The sender and the worker run in this process, with
+//! the settings of `line::plan`. [`wq_job`] has what a job stores.
 //!
 //! - [`mod@line`]: what the user typed, and the plan that follows from it.
 //! - [`selection`] and [`client`]: the options that lead to a job, and the way to its broker.
@@ -19,7 +19,7 @@ mod reporting;
 mod selection;
 mod session;
 
-pub use client::given_url;
+pub use client::{Call, given_url};
 pub use jobs::list_jobs;
 pub use join::{join, join_mistake};
 pub use line::args::{JobsArgs, RunArgs};
@@ -28,6 +28,7 @@ pub use line::help::describe;
 pub use line::spellings::tip;
 pub use selection::{locate_job, select_job};
 
+use line::plan::Plan;
 use line::request::{Form, RunRequest};
 use line::{refusals, spellings};
 use session::{long_form, resume, start};
@@ -45,19 +46,20 @@ pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Resu
     terms::use_for_job(report);
     wq_job::destination::note_size();
 
+    let request = &RunRequest::new(args);
+    let plan = Plan::of_typed_line(request)?;
     if spellings::lacks_url(&args.given) {
         return Err(Fault::new(Kind::Config, spellings::UNGROUP_TIP).into());
     }
 
-    let request = &RunRequest::new(args);
     refusals::check_request(request)?;
     if !request.is_dry_run {
         check_room_for_threads(SENDER_THREADS)?;
     }
 
-    match request.form {
-        Form::New => start::start(request, common, report),
-        Form::Short => resume::resume(request, common, report),
-        Form::Long => long_form::run(request, common, report),
+    match (request.form, plan) {
+        (Form::New, Some(plan)) => start::start(request, plan, common, report),
+        (Form::Long, plan) => long_form::run(request, plan, common, report),
+        _ => resume::resume(request, common, report),
     }
 }

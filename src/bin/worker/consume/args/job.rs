@@ -4,6 +4,8 @@
 //! to the hosts.
 
 use super::WorkerArgs;
+use work_queue::cli::Common;
+use wq_amqp::connector::RetryFor;
 use wq_consumer::concurrency;
 use wq_options::GivenOption;
 use wq_queue::queues::QueueName;
@@ -11,17 +13,21 @@ use wq_queue::queues::QueueName;
 /// The `--concurrency` of one slot per CPU. Each host counts its own CPUs.
 const ALL_CPUS: &str = "100%";
 
+/// How a call of `worker run` or `worker --job` reaches its broker, and what it prints.
+pub struct BrokerArgs {
+    pub common: Common,
+    pub retry_for: Option<RetryFor>,
+    /// The same options as words, for the hosts.
+    pub words: Vec<GivenOption>,
+}
+
 impl WorkerArgs {
-    /// Replaces any `--url` that the user has given.
-    pub fn set_url(&mut self, url: &str) {
-        self.common.set_url(url);
+    /// Makes the worker reach the job's `queue` as the call does.
+    pub fn connect(&mut self, broker: &BrokerArgs, queue: &QueueName) {
+        self.common = broker.common.for_job(queue.clone());
+        self.retry_for = broker.retry_for;
 
-        self.given.retain(|option| option.name != "url");
-        self.pass_on("url", url);
-    }
-
-    pub fn set_queue(&mut self, queue: &QueueName) {
-        self.common = self.common.for_queue(queue.clone(), self.common.url());
+        self.given.extend_from_slice(&broker.words);
         self.pass_on("queue", queue.as_str());
     }
 

@@ -9,6 +9,7 @@ mod work;
 
 use clap::Args;
 pub use command::CommandArgs;
+pub use job::BrokerArgs;
 pub use remote::HOST_LIST_TIP;
 use remote::RemoteArgs;
 pub use work::WorkArgs;

@@ -9,8 +9,8 @@ mod watch;
 
 pub(super) use watch::{DEPARTURE_TIME, is_same_work};
 
-use super::client::{BrokerClient, given_url};
-use super::line::call::CallOptions;
+use super::client::{BrokerClient, Call, given_url};
+use super::line::job_args::JobArgs;
 use super::selection::options_to_reach;
 use crate::consume;
 use wq_job::broker::{Broker, admin_config};
@@ -61,7 +61,7 @@ pub fn join_mistake(given: &[GivenOption]) -> Option<String> {
 /// Works on the job `name` until it is done.
 pub fn join(
     name: &QueueName,
-    given: &[GivenOption],
+    call: Call<'_>,
     common: &Common,
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
@@ -69,6 +69,7 @@ pub fn join(
     keep_hangup_ignored();
     terms::use_for_job(report);
 
+    let given = call.given;
     let found = find_job(name, given_url(common).as_deref(), report)?;
     let (job, reach) = found.ok_or_else(|| no_job(name))?;
     // `name` may be `last`. If so, print which job that is, and use the job's own name below.
@@ -81,7 +82,7 @@ pub fn join(
         return Ok(ExitCode::DONE);
     }
     if !job.is_running() {
-        let client = BrokerClient::offline(common, given, report)?;
+        let client = BrokerClient::offline(common, call, report)?;
         return Err(not_running_fault(&job, &client.broker).into());
     }
 
@@ -99,7 +100,7 @@ pub fn join(
     // Fail if this shell lacks a variable or an exported function that the job's command uses.
     job.record.needs.require_in_environment(name)?;
 
-    let client = BrokerClient::open(common, given, report)?;
+    let client = BrokerClient::open(common, call, report)?;
     work_on(&job, &client, given, report)
 }
 
@@ -159,7 +160,7 @@ fn announce_arrival(job: &Job, report: &Report) {
 /// Runs the worker until the queue is empty, and again whenever the job's run may have sent more tasks.
 fn work_in_rounds(
     mut job: Job,
-    options: &CallOptions,
+    options: &JobArgs,
     broker: &Broker,
     results: &RefCell<Results>,
     interrupt: &WhenInterrupted,
@@ -183,11 +184,7 @@ fn work_in_rounds(
 
 /// Returns the options of a worker that joins `job`: those `given`, and those of the job unless they suit only the
 /// workers that `worker run` starts itself.
-fn own_options(
-    job: &Job,
-    client: &BrokerClient,
-    given: &[GivenOption],
-) -> Result<CallOptions, Fault> {
+fn own_options(job: &Job, client: &BrokerClient, given: &[GivenOption]) -> Result<JobArgs, Fault> {
     let mut work = inherited_work(job);
     if Name::Transfer.is_in(given) && !work.transfers() {
         let text = "--transfer cannot be added with --job, because an added worker must run inputs in the same way as \
@@ -200,7 +197,7 @@ fn own_options(
     let has_remote_hosts = given_hosts.iter().any(|host| host.value() != ":");
     if has_remote_hosts {
         work.override_with(given);
-        CallOptions::new(&work, &client.options, &job.name)
+        workers_of(&work, client, &job.name)
     } else {
         local_options(work, given, client, &job.name)
     }
@@ -230,7 +227,7 @@ fn local_options(
     given: &[GivenOption],
     client: &BrokerClient,
     name: &QueueName,
-) -> Result<CallOptions, Fault> {
+) -> Result<JobArgs, Fault> {
     let job_workdir = work
         .local_workdir()
         .map_err(|text| Fault::new(Kind::Config, text))?;
@@ -248,11 +245,19 @@ fn local_options(
     // is only a place for scratch directories on the job's hosts.
     let ignores_job_workdir = work.has(Name::Workdir) || work.transfers();
     if ignores_job_workdir {
-        return CallOptions::new(&work, &client.options, name);
+        return workers_of(&work, client, name);
     }
 
-    match job_workdir {
-        Some(directory) => CallOptions::in_directory(&work, &client.options, name, directory),
-        None => CallOptions::new(&work, &client.options, name),
-    }
+    let Some(directory) = job_workdir else {
+        return workers_of(&work, client, name);
+    };
+    let mut args = JobArgs::of_record(&work)?;
+    args.prepare_workers_in(directory, &work, &client.options, name)?;
+    Ok(args)
+}
+
+fn workers_of(work: &Work, client: &BrokerClient, name: &QueueName) -> Result<JobArgs, Fault> {
+    let mut args = JobArgs::of_record(work)?;
+    args.prepare_workers(work, &client.options, name)?;
+    Ok(args)
 }

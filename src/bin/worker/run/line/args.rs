@@ -10,6 +10,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 use work_queue::new_task::NewTaskArgs;
+use wq_amqp::connector::RetryFor;
 use wq_base::duration;
 use wq_options::GivenOption;
 use wq_options::name::Name;
@@ -88,7 +89,7 @@ pub struct RunArgs {
 
     /// If stderr is no terminal, print a line of progress there each minute
     #[arg(long, aliases = ["bar", "eta"], action = ArgAction::Count)]
-    progress: u8,
+    pub progress: u8,
 
     /// Options of GNU parallel that change nothing here
     #[arg(long, aliases = ["no-notice", "gnu"], action = ArgAction::Count)]
@@ -100,6 +101,9 @@ pub struct RunArgs {
     /// The value of `--job`.
     #[arg(skip)]
     pub selected_job: Option<QueueName>,
+
+    #[arg(skip)]
+    pub retry_for: Option<RetryFor>,
 }
 
 #[derive(Args, Debug)]
@@ -115,15 +119,18 @@ pub struct JobsArgs {
     /// Confirm; without this option, only list the jobs that would be deleted
     #[arg(long, requires = "delete_older_than")]
     pub yes: bool,
-
-    #[arg(skip)]
-    pub given: Vec<GivenOption>,
 }
 
 impl RunArgs {
-    pub fn keep_options(&mut self, options: Vec<GivenOption>, job: Option<QueueName>) {
+    pub fn keep_options(
+        &mut self,
+        options: Vec<GivenOption>,
+        job: Option<QueueName>,
+        retry_for: Option<RetryFor>,
+    ) {
         self.given = spellings::normalized(options);
         self.selected_job = job;
+        self.retry_for = retry_for;
     }
 
     /// Whether the line names its output as GNU parallel does.
@@ -166,14 +173,8 @@ impl RunArgs {
     }
 }
 
-impl JobsArgs {
-    pub fn keep_options(&mut self, options: Vec<GivenOption>) {
-        self.given = options;
-    }
-}
-
 /// Returns the options that `worker run` borrows: the worker's options, and the options of `new_task` for reading a
-/// list. The parsers of those two commands check how the options combine.
+/// list. `JobArgs` checks how the options combine.
 fn borrowed_options() -> Vec<Arg> {
     let of_sender = NewTaskArgs::augment_args(Command::new("new_task"));
     let of_worker = WorkerArgs::augment_args(Command::new("worker"));

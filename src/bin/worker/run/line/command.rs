@@ -4,13 +4,12 @@
 //! stays plain text.
 
 use super::advice::PERL_TIP;
+use super::job_args::JobArgs;
 use crate::consume::CommandArgs;
 use std::ffi::OsString;
 use std::path::Path;
-use work_queue::cli::parse_options;
 use wq_job::record::work::Work;
 use wq_options::name::{Name, is_one_of};
-use wq_options::scope::{Scope, within};
 use wq_slots::{exported_function, find_program};
 
 /// Commands that only a shell has.
@@ -20,25 +19,25 @@ const BUILTINS: &str = ". [[ ! case cd command declare eval exec exit export for
 const NO_PLACE: &str = "COMMAND has no placeholder, and the input cannot be appended to its end; write {} where the \
     input belongs";
 
-/// Completes the command that the user typed: decides whether it needs a shell, and appends a placeholder if it has
-/// none. `lists` is the number of input lists, such as two in `::: a b ::: 1 2`. Fails with a usage error.
-pub fn interpret(work: &mut Work, lists: usize) -> Result<(), String> {
-    let mut command = command_args(work)?;
-    if wants_numbered_values(work, &command, lists) {
+/// Completes the `command` that the user typed: decides whether it needs a shell, and appends a placeholder if it has
+/// none. `work` gets the words that record these decisions. `lists` is the number of input lists, such as two in
+/// `::: a b ::: 1 2`. Fails with a usage error.
+pub fn interpret(command: &mut CommandArgs, work: &mut Work, lists: usize) -> Result<(), String> {
+    if wants_numbered_values(command, lists) {
         command.number_values(lists);
     }
 
-    let uses_shell = work.command.is_empty() || needs_shell(&command, work.has_hosts());
+    let uses_shell = work.command.is_empty() || needs_shell(command, work.has_hosts());
     if uses_shell {
         // A shell command line gets `{1}`, `{2}` and `{%}` in any case.
         command.number_values(lists);
         command.use_shell();
     }
 
-    refuse_literal_placeholders(&command)?;
-    append_placeholder(work, &mut command)?;
+    refuse_literal_placeholders(command)?;
+    append_placeholder(work, command)?;
 
-    record_placeholders(work, &command);
+    record_placeholders(work, command);
     if uses_shell {
         work.options.push(Name::InternalShell.flag());
     }
@@ -47,8 +46,8 @@ pub fn interpret(work: &mut Work, lists: usize) -> Result<(), String> {
 
 /// Whether `command` needs the placeholders `{1}`, `{2}` and `{%}`, because an input has several values or the
 /// command seems to use them.
-fn wants_numbered_values(work: &Work, command: &CommandArgs, lists: usize) -> bool {
-    let appends_columns = work.has(Name::Colsep) && command.missing_placeholder().is_some();
+fn wants_numbered_values(command: &CommandArgs, lists: usize) -> bool {
+    let appends_columns = command.has_columns() && command.missing_placeholder().is_some();
     lists > 1 || appends_columns || unfilled_placeholder(command).is_some()
 }
 
@@ -79,9 +78,9 @@ fn record_placeholders(work: &mut Work, command: &CommandArgs) {
     }
 }
 
-/// Replaces the job's command with `words`, and interprets them for the job's existing inputs. Fails with a usage
-/// error.
-pub fn replace_command(work: &mut Work, words: &[OsString]) -> Result<(), String> {
+/// Replaces the job's command with `words`, and interprets them for the job's existing inputs. Returns the job's
+/// options. Fails with a usage error.
+pub fn replace_command(work: &mut Work, words: &[OsString]) -> Result<JobArgs, String> {
     let lists = Name::InternalLists.value(&work.options);
     let lists = lists.and_then(|count| count.to_str()?.parse().ok());
 
@@ -89,28 +88,10 @@ pub fn replace_command(work: &mut Work, words: &[OsString]) -> Result<(), String
         .retain(|option| !is_one_of(option, &[Name::InternalShell, Name::InternalLists]));
     work.command = words.to_vec();
     work.keeps_retries = false;
-    interpret(work, lists.unwrap_or(1))
-}
 
-pub fn command_args(work: &Work) -> Result<CommandArgs, String> {
-    let mut options = within(&work.options, &[Scope::Format]);
-    if work.has(Name::BodyAsCode) {
-        options.push(Name::BodyAsCode.flag());
-    }
-
-    // If no command was given, parse one empty word in its place. The placeholder for the input is appended later.
-    if work.command.is_empty() {
-        return parse_options(&options, &[OsString::new()]);
-    }
-    parse_options(&options, &work.command)
-}
-
-/// Whether the command of `work` gets its input in an argument.
-pub fn takes_input_as_argument(work: &Work) -> bool {
-    let Ok(command) = command_args(work) else {
-        return false;
-    };
-    command.display().is_ok_and(|line| line.contains_body())
+    let mut args = JobArgs::parse(work, &[])?;
+    interpret(&mut args.worker.command, work, lists.unwrap_or(1))?;
+    args.worker.mistake().map_or(Ok(args), Err)
 }
 
 /// Whether the command has one of GNU parallel's Perl expressions: `{= … =}`, or `{1= … =}` for one of several lists.

@@ -18,7 +18,7 @@ pub fn print_commands(
     plan: &Plan,
     records: impl Iterator<Item = Result<ListRecord, Fault>>,
 ) -> anyhow::Result<ExitCode> {
-    let command = &plan.worker.command;
+    let command = &plan.args.worker.command;
     let display = command.display()?;
 
     let Some(settings) = command.output_settings() else {

@@ -1,14 +1,10 @@
-//! Separates the command from its input lists, and builds the `new_task` arguments that send the inputs.
+//! Separates the command from its input lists, and says how the sender reads them.
 
+use super::job_args::JobArgs;
 use super::request::RunRequest;
 use std::ffi::OsString;
-use work_queue::cli::parse_options;
-use work_queue::new_task::NewTaskArgs;
 use wq_job::record::source::is_separator;
-use wq_options::GivenOption;
-use wq_options::name::Name;
-use wq_options::scope::{Scope, within};
-use wq_sender::{CombinedList, Link, ValueSource};
+use wq_sender::{CombinedList, EmptyRecords, Link, ListConfig, ListSource, ValueSource};
 
 /// Returns the command of `request`, and the lists of `-a`, `:::` and `::::` in GNU parallel's order.
 pub fn split(request: &RunRequest) -> Result<(&[OsString], Vec<CombinedList>), String> {
@@ -57,20 +53,23 @@ pub fn split(request: &RunRequest) -> Result<(&[OsString], Vec<CombinedList>), S
     Ok((command, lists))
 }
 
-/// Builds the `new_task` arguments that send the inputs, without the broker and the queue. Returns `None` if a `:::`
-/// has no word after it, so that there are no inputs.
-pub fn sender(
-    given: &[GivenOption],
-    lists: &[CombinedList],
-) -> Result<Option<NewTaskArgs>, String> {
-    let file_option = [Name::File, Name::Csv]
-        .into_iter()
-        .find(|name| name.is_in(given));
-    if let (Some(option), [_, ..]) = (file_option, lists) {
+/// Returns how the inputs are read. `lists` are those of `-a`, `:::` and `::::`. Returns `None` if a `:::` has no word
+/// after it, so that there are no inputs. Fails with a usage error.
+pub fn list_config(args: &JobArgs, lists: Vec<CombinedList>) -> Result<Option<ListConfig>, String> {
+    let separator = if args.has_nul_list { b'\0' } else { b'\n' };
+    let named_source = args.list.source(separator);
+    if named_source.is_some() && !lists.is_empty() {
+        let option = if args.list.csv.is_some() {
+            "--csv"
+        } else {
+            "--file"
+        };
         return Err(format!(
-            "the inputs come from `:::`, `::::` and -a, or from --{}, not both",
-            option.as_str()
+            "the inputs come from `:::`, `::::` and -a, or from {option}, not both"
         ));
+    }
+    if args.has_nul_list && args.list.csv.is_some() {
+        return Err("--csv cannot be used with --null".to_owned());
     }
 
     let is_empty =
@@ -79,25 +78,39 @@ pub fn sender(
         return Ok(None);
     }
 
-    let mut options = within(given, &[Scope::List]);
-    if file_option.is_none() {
-        options.push(list_option(lists));
-    }
+    let lines = |path| ListSource::Lines { path, separator };
+    let source = match &lists[..] {
+        [] => named_source.unwrap_or_else(|| lines("-".into())),
+        [only] => match &only.source {
+            ValueSource::File(path) => lines(path.clone()),
+            ValueSource::Words(words) => return Ok(Some(of_words(words.clone(), args))),
+        },
+        _ => ListSource::Combined { lists, separator },
+    };
 
-    let mut args: NewTaskArgs = parse_options(&options, &[])?;
-    args.send_for_job(lists);
-    Ok(Some(args))
+    Ok(Some(ListConfig {
+        source,
+        group: args.list.group,
+        empty: args.list.empty_records(),
+    }))
 }
 
-/// Returns the option of `new_task` for this kind of `lists`. Its parser needs that option to check the user's other
-/// options: `-0` and `-n` require a list, and the `--csv-…` options conflict with any list but `--csv`.
-fn list_option(lists: &[CombinedList]) -> GivenOption {
-    match lists {
-        [only] => match &only.source {
-            ValueSource::Words(_) => GivenOption::with_value("each", ""),
-            ValueSource::File(path) => Name::File.with_value(path),
-        },
-        // Without a list, the inputs come from stdin. Several lists take the place of this file.
-        _ => Name::File.with_value("-"),
+/// Makes `words` the inputs, even the empty words. They are read as NUL-terminated records, unless `-n` groups them
+/// without `-0`, in which case they are read as lines.
+fn of_words(mut words: Vec<OsString>, args: &JobArgs) -> ListConfig {
+    let are_lines = args.list.group.is_some() && !args.has_nul_list;
+    let separator = if are_lines { b'\n' } else { b'\0' };
+
+    // One carriage return is dropped from the end of a line, so add a second one to keep the word intact.
+    for word in &mut words {
+        if are_lines && word.as_encoded_bytes().ends_with(b"\r") {
+            word.push("\r");
+        }
+    }
+
+    ListConfig {
+        source: ListSource::Words { words, separator },
+        group: args.list.group,
+        empty: EmptyRecords::Keep,
     }
 }

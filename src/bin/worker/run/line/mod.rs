@@ -4,19 +4,19 @@
 //!   `help`.
 //! - The `request` is what a line asks for. `form` tells the name of a job from the start of a command.
 //! - `options` has what only a run offers: halting, tags and live output.
-//! - The `plan` follows from the `inputs` and the `command`, and a `dry_run` prints it. `call` parses the
-//!   options that a job records, for the workers of this call.
+//! - `job_args` parses the words of a line or a record into typed values, from which all settings follow.
+//! - The `plan` follows from those values, the `inputs` and the `command`, and a `dry_run` prints it.
 //! - `advice` suggests alternatives to refused options. `refusals` stops a line that is certainly wrong, and `warnings`
 //!   points out what only may be wrong.
 
 pub(super) mod advice;
 pub(super) mod args;
-pub(super) mod call;
 pub(super) mod command;
 pub(super) mod dry_run;
 pub(super) mod form;
 pub(super) mod help;
 pub(super) mod inputs;
+pub(super) mod job_args;
 pub(super) mod options;
 pub(super) mod plan;
 pub(super) mod refusals;

@@ -1,8 +1,6 @@
 //! The options that only `worker run` has, such as `--tag` and `--halt`. They are stored in the job's record.
 
 use clap::Args;
-use work_queue::cli::parse_options;
-use wq_options::GivenOption;
 use wq_queue::task::Batches;
 use wq_sender::{Halt, HaltMode};
 use wq_slots::sink::{JobSettings, Live, WantedFiles};
@@ -44,11 +42,6 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
-    /// Parses `options`, which must all belong to `Scope::Run`, such as `--tag` and `--halt`. Fails with a usage error.
-    pub fn parse(options: &[GivenOption]) -> Result<Self, String> {
-        parse_options(options, &[])
-    }
-
     pub fn halt(&self) -> Halt {
         self.halt.unwrap_or_default()
     }

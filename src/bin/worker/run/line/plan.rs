@@ -1,41 +1,32 @@
-//! Turns the command line of `worker run` into arguments for `new_task`, which sends the inputs, and for the worker.
+//! Turns the command line of `worker run` into the settings of the sender and the workers, and the words of the record.
 
 use super::args::RunArgs;
-use super::call::CallOptions;
 use super::command::interpret;
+use super::job_args::JobArgs;
 use super::request::{Form, RunRequest};
 use super::{advice, inputs, spellings, warnings};
-use crate::consume::{HOST_LIST_TIP, WorkerArgs};
+use crate::consume::HOST_LIST_TIP;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
-use work_queue::new_task::NewTaskArgs;
+use wq_base::{Fault, Kind};
 use wq_job::record::work::Work;
 use wq_options::name::{Name, is_one_of};
 use wq_options::scope::{Scope, within};
-
-/// The options that pass an input to the command on stdin or as named fields.
-const BODY_OPTIONS: [Name; 5] = [
-    Name::Stdin,
-    Name::Lines,
-    Name::JsonLines,
-    Name::Fields,
-    Name::Csv,
-];
+use wq_sender::ListConfig;
 
 const NO_COMMAND: &str = "COMMAND is missing, as in: worker run gzip -k ::: *.log";
 
 /// The plan for a new job: what to send, and how to run it.
 pub struct Plan {
     pub work: Work,
-    /// The `new_task` arguments that send the inputs, or `None` if a `:::` has no word after it.
-    pub list: Option<NewTaskArgs>,
-    /// The worker's options, as far as the job records them.
-    pub worker: WorkerArgs,
+    pub args: JobArgs,
+    /// How the inputs are read, or `None` if a `:::` has no word after it.
+    pub list: Option<ListConfig>,
     pub warnings: Vec<String>,
 }
 
 impl RunArgs {
-    /// Returns a usage error that clap cannot detect, if there is one.
+    /// Returns a usage error that clap cannot detect, unless it shows only in the [`Plan`].
     pub fn mistake(&self) -> Option<String> {
         let mut names = self.given.iter().map(|option| format!("--{}", option.name));
         if let Some(refusal) =
@@ -53,21 +44,38 @@ impl RunArgs {
         match request.form {
             Form::Short => Plan::check_resume(&request).err(),
             Form::Long if has_two_names => Some("the job is named twice; leave out -q".to_owned()),
-            // The command will come from the named job's record, so the command line cannot be checked yet.
-            Form::Long if !request.has_command() && request.name.is_some() => None,
-            Form::Long | Form::New => Plan::new(&request).err(),
+            Form::Long | Form::New => None,
         }
     }
 }
 
 impl Plan {
+    /// Builds the plan of a line as the user has typed it. Returns `None` if the command is to come from a job's record.
+    pub fn of_typed_line(request: &RunRequest) -> Result<Option<Self>, Fault> {
+        let names_job_only = !request.has_command() && request.name.is_some();
+        match request.form {
+            Form::Short => Ok(None),
+            Form::Long if names_job_only => Ok(None),
+            Form::Long | Form::New => match Self::new(request) {
+                Ok(plan) => Ok(Some(plan)),
+                Err(text) => Err(Fault::new(Kind::Usage, text)),
+            },
+        }
+    }
+
     /// Builds the plan for `request`. Fails with a usage error.
     pub fn new(request: &RunRequest) -> Result<Self, String> {
         let (command, lists) = inputs::split(request)?;
-        check_options(request, command, lists.len())?;
+        let mut work = work_of(request, command)?;
 
-        let work = work_of(request, command, lists.len())?;
-        let worker = CallOptions::recorded(&work)?.worker;
+        let mut args = JobArgs::parse(&work, &request.given)?;
+        check_options(&args, request, lists.len())?;
+        interpret(&mut args.worker.command, &mut work, lists.len())?;
+
+        let worker = &args.worker;
+        if let Some(mistake) = worker.mistake() {
+            return Err(mistake);
+        }
 
         let program = work.first_word();
         if worker.remote.is_next_host(&program.to_string_lossy()) {
@@ -92,21 +100,21 @@ impl Plan {
 
         Ok(Self {
             work,
-            list: inputs::sender(&request.given, &lists)?,
-            worker,
+            list: inputs::list_config(&args, lists)?,
+            args,
             warnings: warnings.into_iter().flatten().collect(),
         })
     }
 
     /// Whether each input is itself a shell command line to run, rather than an argument of a command.
     pub fn runs_inputs(&self) -> bool {
-        let line = self.worker.command.line();
+        let line = self.args.worker.command.line();
         line.is_ok_and(|line| line.is_some_and(|line| line.is_input()))
     }
 
     /// Returns the program after which the job is named.
     pub fn program(&self) -> OsString {
-        match self.worker.command.line() {
+        match self.args.worker.command.line() {
             Ok(Some(line)) => OsStr::from_bytes(line.program().unwrap_or_default()).into(),
             _ => self.work.first_word(),
         }
@@ -128,9 +136,9 @@ impl Plan {
     }
 }
 
-/// Returns the command and the options that the job records. `lists` is the number of input lists. Fails with a usage
+/// Returns the command and the options that the job records, before the command is interpreted. Fails with a usage
 /// error.
-fn work_of(request: &RunRequest, command: &[OsString], lists: usize) -> Result<Work, String> {
+fn work_of(request: &RunRequest, command: &[OsString]) -> Result<Work, String> {
     let has = |name: Name| name.is_in(&request.given);
     let mut work = Work {
         command: command.to_vec(),
@@ -158,27 +166,22 @@ fn work_of(request: &RunRequest, command: &[OsString], lists: usize) -> Result<W
         work.normalize_local_workdir()?;
     }
 
-    interpret(&mut work, lists)?;
     Ok(work)
 }
 
-/// Fails if the options do not fit the `command` as it was typed, or the number of `lists`.
-fn check_options(request: &RunRequest, command: &[OsString], lists: usize) -> Result<(), String> {
-    let body_option = BODY_OPTIONS
-        .into_iter()
-        .find(|name| name.is_in(&request.given));
-    if command.is_empty() && (request.list.is_missing || body_option.is_some()) {
+/// Fails if the options do not fit the command as it was typed, or the number of `lists`.
+fn check_options(args: &JobArgs, request: &RunRequest, lists: usize) -> Result<(), String> {
+    let csv_option = args.list.csv.as_ref().map(|_| "--csv");
+    let body_option = csv_option.or(args.worker.command.body_option());
+    if !request.has_command() && (request.list.is_missing || body_option.is_some()) {
         return Err(NO_COMMAND.to_owned());
     }
     if let (Some(option), 2..) = (body_option, lists) {
-        return Err(format!(
-            "--{} cannot be used with several lists",
-            option.as_str()
-        ));
+        return Err(format!("{option} cannot be used with several lists"));
     }
 
-    if let Some(size) = Name::Group.value(&request.given) {
-        check_grouping(size, request)?;
+    if args.list.group.is_some() {
+        check_grouping(args)?;
     }
 
     if request.output.keeps_order && request.output.is_json {
@@ -187,27 +190,23 @@ fn check_options(request: &RunRequest, command: &[OsString], lists: usize) -> Re
     Ok(())
 }
 
-/// Fails if `-n SIZE` is invalid, or does not fit the other options of `request`.
-fn check_grouping(size: &OsStr, request: &RunRequest) -> Result<(), String> {
-    let has = |name: Name| name.is_in(&request.given);
-    let tip = |option| advice::tip(option).unwrap_or_default();
-
-    if has(Name::Output) {
+/// Fails if `-n` does not fit the other options.
+fn check_grouping(args: &JobArgs) -> Result<(), String> {
+    let command = &args.worker.command;
+    if command.output().is_some() {
         return Err(
             "--output names a file for each input, so it cannot be used with -n".to_owned(),
         );
     }
-    if has(Name::Transfer) {
+    if args.worker.transfers() {
         return Err(
             "--transfer sends the files of single inputs, so it cannot be used with -n, which makes groups of inputs"
                 .to_owned(),
         );
     }
-    if size == "0" {
-        return Err(format!("-n must be at least 1; {}", tip("-N0")));
-    }
-    if !has(Name::Stdin) {
-        let tip = tip("-X");
+
+    if !command.forces_stdin() {
+        let tip = advice::tip("-X").unwrap_or_default();
         return Err(format!(
             "-n needs --stdin, because an argument holds one input; {tip}"
         ));

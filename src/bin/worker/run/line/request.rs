@@ -2,11 +2,13 @@
 
 use super::args::RunArgs;
 use crate::consume::refusals::TypedLine;
+use crate::run::client::Call;
 use rustix::fs::{FileType, fstat};
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 use work_queue::cli::QUEUE_TYPES;
+use wq_amqp::connector::RetryFor;
 use wq_job::record::source::is_separator;
 use wq_options::GivenOption;
 use wq_options::name::Name;
@@ -38,6 +40,8 @@ pub struct RunRequest {
     /// Whether the line has GNU parallel's `--trc` or `--return`.
     pub has_copying_spelling: bool,
     queue_type: Option<QueueType>,
+    retry_for: Option<RetryFor>,
+    logs_progress: bool,
     /// The options as they were given on the command line. The options for the job's record and for its workers are
     /// picked from this list.
     pub given: Vec<GivenOption>,
@@ -104,7 +108,17 @@ impl RunRequest {
             is_dry_run: args.dry_run,
             has_copying_spelling: args.has_copying_spelling(),
             queue_type: text(Name::QueueType).and_then(|name| QUEUE_TYPES.value_of(name)),
+            retry_for: args.retry_for,
+            logs_progress: args.progress > 0,
             given: args.given.clone(),
+        }
+    }
+
+    pub fn call(&self) -> Call<'_> {
+        Call {
+            retry_for: self.retry_for,
+            logs_progress: self.logs_progress,
+            given: &self.given,
         }
     }
 

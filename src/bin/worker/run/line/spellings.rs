@@ -1,8 +1,10 @@
 //! GNU parallel's spellings of options, and the short options that mean something else there.
 
 use super::advice;
-use clap::{Arg, value_parser};
+use clap::Arg;
 use std::ffi::{OsStr, OsString};
+use std::num::NonZeroU32;
+use wq_base::positive;
 use wq_consumer::concurrency;
 use wq_options::GivenOption;
 use wq_options::name::{Name, is_one_of};
@@ -41,7 +43,7 @@ pub fn extended(arg: Arg) -> Arg {
         "group" => arg
             .short_alias('N')
             .aliases(["max-args", "max-replace-args"])
-            .value_parser(value_parser!(u32)),
+            .value_parser(group_size),
         "colsep" => arg.short_alias('C').alias("col-sep"),
         "workdir" => arg.alias("work-dir").value_parser(directory),
         "basefile" => arg.alias("bf"),
@@ -50,6 +52,14 @@ pub fn extended(arg: Arg) -> Arg {
         "url" => arg.allow_hyphen_values(true),
         _ => arg,
     }
+}
+
+fn group_size(text: &str) -> Result<NonZeroU32, String> {
+    if text == "0" {
+        let tip = advice::tip("-N0").unwrap_or_default();
+        return Err(format!("-n must be at least 1; {tip}"));
+    }
+    positive(text)
 }
 
 /// Rewrites the option values that only [`extended`] accepts, and removes the options that change nothing.

@@ -5,7 +5,6 @@ use std::path::Path;
 use wq_base::command_text::{Destination, Part};
 use wq_base::escape;
 use wq_job::record::work::Work;
-use wq_options::name::Name;
 use wq_sender::{CombinedList, ValueSource};
 use wq_slots::{exported_function, functions_in};
 use wq_template::{is_shell, unquoted_text};
@@ -54,12 +53,12 @@ pub fn about_text(work: &Work, command: &CommandArgs) -> Option<String> {
     let text = bodies.chain([line]).collect::<Vec<_>>().join(" ".as_ref());
     let text = text.to_string_lossy();
 
-    about_variables(work, &text).or_else(|| about_home(work, command, &text))
+    about_variables(command, &text).or_else(|| about_home(work, command, &text))
 }
 
 /// Returns a warning if `text`, the command and its functions, reads a variable that only GNU parallel sets.
-fn about_variables(work: &Work, text: &str) -> Option<String> {
-    let slot_variable = Name::ProcessSlotVar.value(&work.options);
+fn about_variables(command: &CommandArgs, text: &str) -> Option<String> {
+    let slot_variable = command.slot_variable();
 
     for (name, own) in PARALLEL_VARIABLES {
         let is_set = text.contains(&format!("{name}="))

@@ -5,7 +5,7 @@ use super::older_jobs;
 use super::sink::LedgerSink;
 use super::{Origin, kind_of};
 use crate::run::line::advice::WORDS_TIP;
-use crate::run::line::command::takes_input_as_argument;
+use crate::run::line::job_args::takes_input_as_argument;
 use crate::run::reporting::summary::{Observed, Summary};
 use std::time::Instant;
 use wq_admin as admin;

@@ -9,14 +9,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{iter, mem};
-use work_queue::new_task::NewTaskArgs;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{Fault, Kind};
 use wq_job::outputs::Outputs;
 use wq_job::store::Job;
 use wq_ledger::matching::{Matcher, Mismatch};
 use wq_ledger::{DigestFile, Ledger, MAX_DIGESTS};
-use wq_sender::{Filter, Filtered, List, ListRecord, Lookahead};
+use wq_sender::{Filter, Filtered, List, ListConfig, ListRecord, Lookahead};
 
 /// The limits, in inputs and in bytes, on how much of an input list is read ahead to decide which job it continues.
 const SAMPLE_SIZE: usize = 10_000;
@@ -51,9 +50,9 @@ pub struct Feed {
 }
 
 impl OpenList {
-    /// Opens the list that `args` describes. Blocks on a named pipe, and while a CSV file is validated.
-    pub fn open(args: &NewTaskArgs, keep_order: bool, report: &Report) -> Result<Self, Fault> {
-        let mut list = List::open(args, report)?;
+    /// Opens the list that `config` describes. Blocks on a named pipe, and while a CSV file is validated.
+    pub fn open(config: ListConfig, keep_order: bool, report: &Report) -> Result<Self, Fault> {
+        let mut list = List::open(config, report)?;
         if list.is_typed() {
             report.note(WORDS_TIP);
         }

@@ -9,7 +9,7 @@ use super::sink::LedgerSink;
 use super::{Origin, Session, carry_over, count_with_workers};
 use crate::run::client::BrokerClient;
 use crate::run::join::{DEPARTURE_TIME, is_same_work};
-use crate::run::line::command::takes_input_as_argument;
+use crate::run::line::job_args::{JobArgs, takes_input_as_argument};
 use crate::run::line::request::RunRequest;
 use std::time::{Duration, Instant};
 use work_queue::cli::Common;
@@ -42,6 +42,7 @@ pub struct LaterList {
     pub lock: Lock,
     /// The record that a new job would get from this command line.
     pub line: Record,
+    pub args: JobArgs,
     pub feed: Feed,
     /// The corrections to the job's stored outcomes, for inputs where a newer job with the same command line has a
     /// different result.
@@ -68,7 +69,7 @@ impl LaterList {
         common: &Common,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
-        let client = BrokerClient::for_new_job(common, &request.given, report)?;
+        let client = BrokerClient::for_new_job(common, request.call(), report)?;
         let signals = Signals::install()?;
         let connector = client.connector(admin::RETRY_FOR, &signals.first, None)?;
         let config = admin_config(&connector, &self.job.name)?;
@@ -85,7 +86,12 @@ impl LaterList {
         self.begin_batch(&mut previous, report)?;
         self.settle_leftovers(previous, &config, &signals, report)?;
 
-        Session::new(self.job, self.lock, &client, &signals).run(origin, Some(self.feed), report)
+        Session::new(self.job, self.lock, &client, &signals).run(
+            self.args,
+            origin,
+            Some(self.feed),
+            report,
+        )
     }
 
     /// Stops the tasks of the job's previous list or lets them carry over, and collects that list's outcomes.
@@ -244,7 +250,7 @@ impl LaterList {
         let is_first_call = !self.job.record.keeps_ledger;
         self.record_done_list(broker, report)?;
 
-        let sink = LedgerSink::open_without_workers(&self.job, report)?;
+        let sink = LedgerSink::open_without_workers(&self.job, &self.args, report)?;
         if is_first_call {
             sink.warn_about_overwriting();
         }

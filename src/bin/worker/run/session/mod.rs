@@ -30,7 +30,7 @@ mod unfinished_inputs;
 mod workers;
 
 use super::client::BrokerClient;
-use super::line::call::CallOptions;
+use super::line::job_args::JobArgs;
 use super::reporting::joblog::JobLog;
 use crate::consume::{JobEnd, WorkerArgs};
 use conclusion::Conclusion;
@@ -106,12 +106,14 @@ impl<'a> Session<'a> {
     /// Sends the list of `feed`, if there is one, and runs the tasks.
     pub fn run(
         mut self,
+        mut options: JobArgs,
         origin: Origin,
         feed: Option<Feed>,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
         crowding::remind(&self.client.broker, report);
-        let options = self.options()?;
+        let work = self.job.record.work();
+        options.prepare_workers(&work, &self.client.options, &self.job.name)?;
         if !options.worker.has_hosts() {
             wq_consumer::warn_of_few_threads(options.worker.slots(), report);
         }
@@ -132,14 +134,9 @@ impl<'a> Session<'a> {
         Ok(conclusion.finish(origin, stop, report))
     }
 
-    fn options(&self) -> Result<CallOptions, Fault> {
-        let work = self.job.record.work();
-        CallOptions::new(&work, &self.client.options, &self.job.name)
-    }
-
     fn open_joblog(
         &self,
-        options: &CallOptions,
+        options: &JobArgs,
         origin: &Origin,
         report: &Report,
     ) -> Result<Option<JobLog>, Fault> {
@@ -159,7 +156,7 @@ impl<'a> Session<'a> {
     /// Opens the job's ledger, and prints the outputs that earlier runs have left in it.
     fn open_ledger(
         &self,
-        options: &CallOptions,
+        options: &JobArgs,
         origin: &Origin,
         joblog: Option<JobLog>,
         report: &Report,
@@ -197,7 +194,7 @@ impl<'a> Session<'a> {
     /// Starts the progress bar, unless the user is typing the inputs on the terminal.
     fn show_progress(
         &self,
-        options: &CallOptions,
+        options: &JobArgs,
         feed: Option<&Feed>,
         report: &Report,
     ) -> Result<Option<ProgressDisplay>, Fault> {
@@ -243,7 +240,7 @@ impl<'a> Session<'a> {
     fn start_sending(
         &self,
         list: Option<(Feed, DigestFile)>,
-        options: &CallOptions,
+        options: &JobArgs,
         origin: &Origin,
         sink: &LedgerSink,
         report: &Report,

@@ -4,8 +4,8 @@ use super::signals::Signals;
 use super::sink::LedgerSink;
 use super::{Origin, Session};
 use crate::run::client::{BrokerClient, given_url};
-use crate::run::line::call::CallOptions;
 use crate::run::line::command::replace_command;
+use crate::run::line::job_args::JobArgs;
 use crate::run::line::refusals;
 use crate::run::line::request::RunRequest;
 use crate::run::reporting::joblog;
@@ -70,7 +70,7 @@ pub fn resume(
     };
 
     let earlier_options = job.record.options.clone();
-    apply_options(&mut job, request, &given, report)?;
+    let args = apply_options(&mut job, request, &given, report)?;
 
     let signals = Signals::install()?;
     if leftovers.dead > 0 {
@@ -78,7 +78,7 @@ pub fn resume(
     }
 
     let origin = Origin::Resumed { earlier_options };
-    Session::new(job, lock, &client, &signals).run(origin, None, report)
+    Session::new(job, lock, &client, &signals).run(args, origin, None, report)
 }
 
 /// Returns the name of the job, if the request has one, and the options that lead to its broker.
@@ -101,10 +101,10 @@ fn find(
     common: &Common,
     report: &Report,
 ) -> anyhow::Result<(BrokerClient, Choice)> {
-    let offline = BrokerClient::offline(common, &request.given, report)?;
+    let offline = BrokerClient::offline(common, request.call(), report)?;
     choice::check_store(name, &offline.broker, given_url(common).as_deref(), report)?;
 
-    let client = BrokerClient::for_job(common, &request.given, report)?;
+    let client = BrokerClient::for_job(common, request.call(), report)?;
     let broker = &client.broker;
     let (_handle, never) = interrupt_handle();
     let connector = client.connector(admin::RETRY_FOR, &never, None)?;
@@ -166,32 +166,34 @@ fn replay_dead_letters(
     admin::replay_letters(&config, &Selection::default(), report)
 }
 
-/// Gives the job the `given` options, and any command or job log of the `request`. Fails if no worker could start.
+/// Gives the job the `given` options, and any command or job log of the `request`. Returns the job's options.
+/// Fails if no worker could start.
 fn apply_options(
     job: &mut Job,
     request: &RunRequest,
     given: &[GivenOption],
     report: &Report,
-) -> Result<(), Fault> {
+) -> Result<JobArgs, Fault> {
     let unusable = |text| Fault::new(Kind::Config, text);
     let mut work = job.record.work();
     work.override_with(given);
+    work.check_transfer().map_err(unusable)?;
 
-    let correction = if request.has_command() {
-        replace_command(&mut work, &request.words).map_err(unusable)?;
-        Some(Correction {
+    let (args, correction) = if request.has_command() {
+        let args = replace_command(&mut work, &request.words).map_err(unusable)?;
+        let correction = Correction {
             needs: Needs::of(&work),
             keeps_ledger: job.has_digests(),
-        })
+        };
+        (args, Some(correction))
     } else {
         // The old command stays, so this shell must have the variables and functions that it uses.
         job.record.needs.require_in_environment(&job.name)?;
-        None
+        (JobArgs::of_record(&work)?, None)
     };
 
-    work.check_transfer().map_err(unusable)?;
-    let worker = CallOptions::recorded(&work).map_err(unusable)?.worker;
-    refusals::check_work(request, &work, &worker.command)?;
+    let worker = &args.worker;
+    refusals::check_work(request, &work, &args)?;
     announce(job, &work, report);
     if request.has_command()
         && let Some(warning) = worker.command.unreplaced_out_warning()
@@ -207,7 +209,8 @@ fn apply_options(
         work,
         correction,
         joblog,
-    })
+    })?;
+    Ok(args)
 }
 
 fn announce(job: &Job, work: &Work, report: &Report) {
@@ -270,7 +273,8 @@ fn report_done(job: &Job, leftovers: Leftovers, broker: &Broker, report: &Report
 
 /// Handles a job whose queue no longer exists: prints its stored output, and returns the error to show to the user.
 fn conclude_without_queue(job: &Job, broker: &Broker, report: &Report) -> Result<Fault, Fault> {
-    let sink = LedgerSink::open_without_workers(job, report)?;
+    let args = JobArgs::of_record(&job.record.work())?;
+    let sink = LedgerSink::open_without_workers(job, &args, report)?;
     sink.finish();
     if let Some(fault) = sink.close() {
         return Ok(fault);

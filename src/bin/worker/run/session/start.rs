@@ -56,16 +56,17 @@ pub struct NewJob<'a> {
 /// Runs `worker run` without `--resume`: starts a new job for `request`, or only prints its commands in a dry run.
 pub fn start(
     request: &RunRequest,
+    mut plan: Plan,
     common: &Common,
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
-    let (plan, record) = prepare(request, report)?;
-    let Some(list) = &plan.list else {
+    let record = prepare(request, &plan, report)?;
+    let Some(list) = plan.list.take() else {
         report.note(NO_INPUT);
         return Ok(ExitCode::DONE);
     };
 
-    let review = Review::new(Changes::new(&record), report);
+    let review = Review::new(Changes::new(&record, &plan.args.worker.command), report);
     let list = OpenList::open(list, request.output.keeps_order, report)?;
     let feed = list.into_feed(Matcher::default(), review);
 
@@ -86,20 +87,19 @@ pub fn start(
 }
 
 /// Checks the command line, and returns the record that a new job would get from it.
-pub fn prepare(request: &RunRequest, report: &Report) -> Result<(Plan, Record), Fault> {
-    let plan = Plan::new(request).map_err(|text| Fault::new(Kind::Config, text))?;
+pub fn prepare(request: &RunRequest, plan: &Plan, report: &Report) -> Result<Record, Fault> {
     refusals::check_workdir(request)?;
-    refusals::check_work(request, &plan.work, &plan.worker.command)?;
+    refusals::check_work(request, &plan.work, &plan.args)?;
 
     for text in &plan.warnings {
         report.warn(text);
     }
-    if let Some(warning) = plan.worker.command.unreplaced_out_warning() {
+    if let Some(warning) = plan.args.worker.command.unreplaced_out_warning() {
         report.warn_always(warning);
     }
 
     if !request.is_dry_run {
-        plan.worker.check_program()?;
+        plan.args.worker.check_program()?;
     }
 
     let directory = working_directory()?;
@@ -117,7 +117,7 @@ pub fn prepare(request: &RunRequest, report: &Report) -> Result<(Plan, Record), 
     };
     record.set_work(plan.work.clone());
     record.resolve_places();
-    Ok((plan, record))
+    Ok(record)
 }
 
 impl NewJob<'_> {
@@ -155,7 +155,7 @@ impl NewJob<'_> {
         let quiet = report.for_thread(Verbosity::Quiet);
         let ((), code) = concurrently(
             || prune(&earlier, &self.record, &connector, &quiet),
-            || session.run(origin, Some(self.feed), report),
+            || session.run(self.plan.args, origin, Some(self.feed), report),
         );
         code
     }
@@ -189,7 +189,7 @@ impl NewJob<'_> {
         common: &Common,
         report: &Report,
     ) -> anyhow::Result<BrokerClient> {
-        let client = BrokerClient::for_new_job(common, &request.given, report)?;
+        let client = BrokerClient::for_new_job(common, request.call(), report)?;
         crowding::check_room(&client.broker, report)?;
 
         if self.plan.runs_inputs() && !client.broker.is_private {

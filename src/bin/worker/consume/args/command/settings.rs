@@ -111,6 +111,11 @@ impl CommandArgs {
         }
     }
 
+    /// Whether the command gets its task in an argument.
+    pub fn has_input_as_argument(&self) -> bool {
+        self.display().is_ok_and(|line| line.contains_body())
+    }
+
     /// Builds the formatter that prints a task's command.
     pub fn display(&self) -> Result<CommandDisplay, Fault> {
         let line = self.line().map_err(usage_fault)?;

@@ -92,6 +92,7 @@ impl Call<'_> {
             job,
             lock,
             line: self.line,
+            args: self.plan.args,
             feed,
             amendments: verdicts.entries,
             line_lock: self.line_lock,
@@ -116,7 +117,13 @@ impl Call<'_> {
     /// Prepares the warning about skipped inputs whose files have changed.
     fn review(&self, job: &Job, consulted: &[&Job], report: &Report) -> Review {
         let fingerprints = Fingerprints::load_for(job, consulted);
-        let changes = Changes::since(fingerprints, &self.line, job, self.broker);
+        let changes = Changes::since(
+            fingerprints,
+            &self.line,
+            &self.plan.args.worker.command,
+            job,
+            self.broker,
+        );
         Review::new(changes, report)
     }
 
@@ -152,7 +159,7 @@ impl Call<'_> {
         decision::next_step(ListFacts {
             content,
             has_ended,
-            is_shared: totals.is_shared || self.plan.worker.passes_url(),
+            is_shared: totals.is_shared || self.plan.args.worker.passes_url(),
             has_leftovers: do_leftovers_matter && self.has_leftovers(job, report),
         })
     }
@@ -211,7 +218,7 @@ impl Call<'_> {
         let silent = report.for_thread(Verbosity::Quiet);
         let count = || -> anyhow::Result<Option<Leftovers>> {
             let (_handle, never) = interrupt_handle();
-            let client = BrokerClient::open(self.common, &self.request.given, &silent)?;
+            let client = BrokerClient::open(self.common, self.request.call(), &silent)?;
             let connector = client.connector(admin::RETRY_FOR, &never, None)?;
             let count = |connection: &mut _| Leftovers::count(connection, &job.name);
             Ok(with_connection(

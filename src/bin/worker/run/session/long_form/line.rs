@@ -1,7 +1,7 @@
 //! Completes a command line from the job that it names, and compares the line with that job.
 
 use crate::run::client::given_url;
-use crate::run::line::command::command_args;
+use crate::run::line::job_args::JobArgs;
 use crate::run::line::request::RunRequest;
 use crate::run::selection::options_to_reach;
 use work_queue::cli::Common;
@@ -68,28 +68,30 @@ pub fn with_recorded_command(request: &RunRequest, record: &Record) -> RunReques
     request
 }
 
-/// Gives a corrected command that writes to `{out}` the `--output` of the job's `record`, unless the `request` has its
-/// own.
-pub fn with_output_of(request: &RunRequest, record: &Record) -> RunRequest {
-    let mut request = request.clone();
-    let template = command_args(&record.work())
-        .ok()
-        .and_then(|command| command.output());
-    let has_out = template.is_some_and(|template| {
-        request
-            .words
-            .iter()
-            .any(|word| template.is_written_by(word))
-    });
-    if Name::Output.is_in(&request.given) || !has_out {
-        return request;
+/// Gives a corrected command that writes to `{out}` the `--output` of the job's `record`. Returns `None` if the `request`
+/// has its own `--output`, or needs none.
+pub fn with_output_of(request: &RunRequest, record: &Record) -> Option<RunRequest> {
+    if Name::Output.is_in(&request.given) || record.output().is_none() {
+        return None;
     }
 
-    let mut inherited = record.work().options;
+    let work = record.work();
+    let template = JobArgs::parse(&work, &[]).ok()?.worker.command.output()?;
+    if !request
+        .words
+        .iter()
+        .any(|word| template.is_written_by(word))
+    {
+        return None;
+    }
+
+    let mut inherited = work.options;
     inherited.retain(|option| is_one_of(option, &[Name::Output, Name::ExtraFiles]));
     inherited.retain(|option| !is_among(option, &request.given));
+
+    let mut request = request.clone();
     request.given.extend(inherited);
-    request
+    Some(request)
 }
 
 /// Prints how `line`, the current command line, differs from the command line recorded for `job`. Fails if the job's

@@ -21,9 +21,8 @@ use crate::run::line::request::RunRequest;
 use decision::Action;
 use gather::Gathered;
 use work_queue::cli::Common;
-use work_queue::new_task::NewTaskArgs;
 use wq_base::output::Report;
-use wq_base::{ExitCode, working_directory};
+use wq_base::{ExitCode, Fault, Kind, working_directory};
 use wq_job::broker::Broker;
 use wq_job::lookup;
 use wq_job::record::Record;
@@ -31,6 +30,7 @@ use wq_job::store::lock::LineLock;
 use wq_ledger::matching::Matcher;
 use wq_ledger::{Ledger, Order};
 use wq_queue::queues::QueueName;
+use wq_sender::ListConfig;
 
 /// One invocation of `worker run --resume COMMAND`.
 struct Call<'a> {
@@ -40,7 +40,7 @@ struct Call<'a> {
     /// The chosen broker, which has been neither started nor contacted.
     broker: &'a Broker,
     plan: Plan,
-    list: NewTaskArgs,
+    list: ListConfig,
     /// The record that a new job would get from this invocation's command line.
     line: Record,
     /// The lock that keeps other processes with the same command line from starting a job too. `None` in a dry run.
@@ -48,11 +48,16 @@ struct Call<'a> {
 }
 
 /// Runs `worker run --resume COMMAND`. Completes the command line from the job that it names, if any. Then continues a
-/// job that has this command line, starts a new job, or refuses the line.
-pub fn run(request: &RunRequest, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
+/// job that has this command line, starts a new job, or refuses the line. `plan` is that of the line as it was typed.
+pub fn run(
+    request: &RunRequest,
+    plan: Option<Plan>,
+    common: &Common,
+    report: &mut Report,
+) -> anyhow::Result<ExitCode> {
     let (name, common) = &line::select(request, common, report)?;
     let name = name.as_ref();
-    let broker = &BrokerClient::offline(common, &request.given, report)?.broker;
+    let broker = &BrokerClient::offline(common, request.call(), report)?.broker;
 
     let directory = working_directory()?;
     let named_job = match name {
@@ -65,17 +70,22 @@ pub fn run(request: &RunRequest, common: &Common, report: &mut Report) -> anyhow
         return resume::resume(request, common, report);
     }
 
-    let request = &match named_job {
-        Some(job) => completed_from(&job.record, request),
-        None => request.clone(),
+    let completed = named_job.and_then(|job| completed_from(&job.record, request));
+    let (request, plan) = match &completed {
+        Some(completed) => (completed, None),
+        None => (request, plan),
     };
     if name.is_none() {
         first_word::reject_job_name(request)?;
     }
 
     // Check the command line, and build the record that a new job would get from it.
-    let (mut plan, mut line) =
-        start::prepare(request, report).map_err(|fault| first_word::with_advice(fault, request))?;
+    let mut plan = match plan {
+        Some(plan) => plan,
+        None => Plan::new(request).map_err(|text| Fault::new(Kind::Config, text))?,
+    };
+    let prepared = start::prepare(request, &plan, report);
+    let mut line = prepared.map_err(|fault| first_word::with_advice(fault, request))?;
     line.keeps_ledger = true;
     let Some(list) = plan.list.take() else {
         report.note(start::NO_INPUT);
@@ -101,12 +111,13 @@ pub fn run(request: &RunRequest, common: &Common, report: &mut Report) -> anyhow
     carry_out(call, report)
 }
 
-/// Returns `request` with what it leaves out taken from `record`, the record of the job that it names.
-fn completed_from(record: &Record, request: &RunRequest) -> RunRequest {
+/// Returns `request` with what it leaves out taken from `record`, the record of the job that it names. Returns `None`
+/// if it leaves out nothing.
+fn completed_from(record: &Record, request: &RunRequest) -> Option<RunRequest> {
     if request.has_command() {
         line::with_output_of(request, record)
     } else {
-        line::with_recorded_command(request, record)
+        Some(line::with_recorded_command(request, record))
     }
 }
 
@@ -129,7 +140,10 @@ impl Call<'_> {
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
         gathered.unlock();
-        let review = Review::new(Changes::new(&self.line), report);
+        let review = Review::new(
+            Changes::new(&self.line, &self.plan.args.worker.command),
+            report,
+        );
         let list = gathered.take_or_open_list(&self, report)?;
         let mut feed = list.into_feed(Matcher::default(), review);
         let ledger = Ledger::new(Order::AsFinished);

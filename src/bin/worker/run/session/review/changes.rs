@@ -2,7 +2,6 @@
 
 use super::fingerprints::{FileState, Fingerprint, Fingerprints, NameHash};
 use crate::consume::CommandArgs;
-use crate::run::line::command::command_args;
 use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::fs::File;
@@ -113,9 +112,9 @@ struct Sample {
 
 impl Changes {
     /// Creates the check for a new job, which only takes fingerprints. `line` describes the current command line.
-    pub fn new(line: &Record) -> Self {
+    pub fn new(line: &Record, command: &CommandArgs) -> Self {
         Self {
-            files: InputFiles::new(line),
+            files: InputFiles::new(line, command),
             fingerprints: Fingerprints::default(),
             skipped: Sample::default(),
             started: Sample::default(),
@@ -129,11 +128,17 @@ impl Changes {
     }
 
     /// Creates the check for a call that continues `job`, and compares files with `fingerprints`.
-    pub fn since(fingerprints: Fingerprints, line: &Record, job: &Job, broker: &Broker) -> Self {
+    pub fn since(
+        fingerprints: Fingerprints,
+        line: &Record,
+        command: &CommandArgs,
+        job: &Job,
+        broker: &Broker,
+    ) -> Self {
         Self {
             fingerprints,
             remedy: Remedy::new(line, job, broker),
-            ..Self::new(line)
+            ..Self::new(line, command)
         }
     }
 
@@ -326,20 +331,18 @@ impl InputFiles {
         is_gone.then_some(output)
     }
 
-    fn new(line: &Record) -> Self {
+    fn new(line: &Record, command: &CommandArgs) -> Self {
         let base = match line.workdir() {
             None => Some(".".into()),
             workdir => workdir.filter(|workdir| workdir.is_absolute()),
         };
 
-        let work = line.work();
-        let command = command_args(&work);
         Self {
             base,
             has_groups: line.source.as_ref().and_then(Source::group).is_some(),
-            has_hosts: work.has_hosts(),
-            output: command.as_ref().ok().and_then(CommandArgs::output),
-            syntax: command.map_or(Syntax::Standard, |command| command.input_syntax()),
+            has_hosts: line.work().has_hosts(),
+            output: command.output(),
+            syntax: command.input_syntax(),
         }
     }
 

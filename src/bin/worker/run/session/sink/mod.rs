@@ -10,7 +10,7 @@ use super::carry_over;
 use super::halting::{Halted, Halting};
 use super::older_jobs;
 use super::review::Review;
-use crate::run::line::call::CallOptions;
+use crate::run::line::job_args::JobArgs;
 use crate::run::reporting::failures::Failures;
 use crate::run::reporting::joblog::JobLog;
 use crate::run::reporting::stdout;
@@ -112,7 +112,7 @@ struct Later {
 
 /// Starts tracking the inputs that run again after an interruption, unless the job has `--output` or a persistent
 /// command.
-fn open_restarts(job: &Job, options: &CallOptions) -> Option<Restarts> {
+fn open_restarts(job: &Job, options: &JobArgs) -> Option<Restarts> {
     let command = &options.worker.command;
     if command.output().is_some() || command.is_persistent() {
         return None;
@@ -121,7 +121,7 @@ fn open_restarts(job: &Job, options: &CallOptions) -> Option<Restarts> {
 }
 
 /// Starts noting when the `--output` files were made, if they may complete an older job.
-fn watch_made_files(job: &Job, options: &CallOptions) -> Option<MadeFiles> {
+fn watch_made_files(job: &Job, options: &JobArgs) -> Option<MadeFiles> {
     let template = options.worker.command.output()?;
     if older_jobs::candidates(job).is_empty() {
         return None;
@@ -130,12 +130,12 @@ fn watch_made_files(job: &Job, options: &CallOptions) -> Option<MadeFiles> {
 }
 
 /// Whether a failed input gets no retry, although the user has not asked for that.
-fn lacks_retries(options: &CallOptions) -> bool {
+fn lacks_retries(options: &JobArgs) -> bool {
     options.worker.retries() == 0 && options.has_default_retries && !options.run.may_halt()
 }
 
 /// Returns which `--output` files the workers must report, so that the sink can check that they are visible here.
-fn wanted_files(options: &CallOptions) -> WantedFiles {
+fn wanted_files(options: &JobArgs) -> WantedFiles {
     let has_output = options.worker.command.output().is_some();
     // `--transfer` brings the files to this machine, so they need no check.
     if has_output && !options.worker.transfers() {
@@ -149,7 +149,7 @@ impl LedgerSink {
     /// Loads the stored outcomes of `job`, and opens their file for this run.
     pub fn open(
         job: &Job,
-        options: &CallOptions,
+        options: &JobArgs,
         joblog: Option<JobLog>,
         signal: &WhenInterrupted,
         report: &Report,
@@ -212,11 +212,13 @@ impl LedgerSink {
     }
 
     /// Like [`Self::open`], for a call that starts no worker and only prints stored output.
-    pub fn open_without_workers(job: &Job, report: &Report) -> Result<Self, Fault> {
-        let options = CallOptions::recorded(&job.record.work())
-            .map_err(|text| Fault::new(Kind::Config, text))?;
+    pub fn open_without_workers(
+        job: &Job,
+        options: &JobArgs,
+        report: &Report,
+    ) -> Result<Self, Fault> {
         let (_handle, never) = interrupt_handle();
-        Self::open(job, &options, None, &never, report)
+        Self::open(job, options, None, &never, report)
     }
 
     /// Prints the stored task outputs that need not wait for an earlier input.
