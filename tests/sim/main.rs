@@ -56,7 +56,7 @@ mod scenario;
 /// One run, from its seed to its report.
 mod run;
 
-/// The ledger of `worker run`, with crashes.
+/// A worker and the ledger of `worker run`, with crashes.
 mod run_ledger;
 
 /// Deliberate bugs that the simulation must detect.

@@ -13,7 +13,7 @@ pub use command::Kind;
 pub use sender::{Mode, PlannedTask, Sender, SenderPlan};
 pub use side::typed;
 pub use waiter::Waiter;
-pub use worker::{Host, ProcessState, WorkerActor, WorkerPlan};
+pub use worker::{Host, ProcessState, WorkerActor, WorkerPlan, settings as worker_settings};
 
 use std::rc::Rc;
 use std::time::Duration;

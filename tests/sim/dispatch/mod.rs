@@ -6,7 +6,6 @@ mod tests;
 use crate::actors::{Kind, Mode, PlannedTask, Sender, SenderPlan, WorkerActor, WorkerPlan};
 use crate::audit::{Audit, Origin, body};
 use crate::fault::WORK;
-use crate::fleet::FleetPlan;
 use crate::world::{DispatchEvent, Trace, Turn, World};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -14,7 +13,6 @@ use std::rc::Rc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 use wq_broker_model::random::Random;
 use wq_broker_model::{Broker, Series, Settings};
-use wq_consumer::core::{OnFailure, PrefetchMode};
 use wq_queue::queues::{Destination, QueueType, Thoroughness};
 use wq_queue::task::{TaskOptions, Template};
 
@@ -39,24 +37,9 @@ impl Workers {
     }
 
     fn fixed(count: usize, slots: usize, prefetch: u16) -> Self {
-        let plan = WorkerPlan {
-            slots,
-            prefetch,
-            prefetch_mode: PrefetchMode::Fixed,
-            queue_type: Some(QueueType::Classic),
-            on_failure: OnFailure::Drop,
-            retries: 0,
-            backoff: MS,
-            max_redeliveries: 20,
-            exit_when_empty: false,
-            rate: None,
-            is_persistent: false,
-            spawn_failure_percent: 0,
-            fleet: FleetPlan::default(),
-        };
         Self {
             count,
-            plan,
+            plan: WorkerPlan::plain(slots, prefetch),
             others_delay: Duration::ZERO,
         }
     }

@@ -1,6 +1,7 @@
 //! The interface of the worker's state machine: [`Input`]s go in, [`WorkerAction`]s and [`Event`]s come out.
 
 use super::policy::Disposition;
+use super::receipts::LedgerNews;
 use std::num::NonZeroU16;
 use std::ops::Range;
 use std::sync::Arc;
@@ -112,6 +113,9 @@ pub enum Input {
     FinishedInputs(Batches, Vec<Range<u64>>),
     /// The job's inputs at these positions have failed in an earlier invocation of `worker run`.
     FailedEarlier(Vec<Range<u64>>),
+    /// Whether `worker run` has recorded the outcomes that were reported. `Pending` must be passed before the next
+    /// [`super::Worker::poll`].
+    Ledger(LedgerNews),
     /// `worker run` has an outcome for every input.
     Complete,
     /// `worker run` is halting the job, so no further task may start.

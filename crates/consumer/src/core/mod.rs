@@ -36,6 +36,7 @@
 //! | `permits` | Which slot can begin a task at the moment of its permit under `--rate`, and does the task need a permit? |
 //! | `cancellations` | Is this task cancelled? |
 //! | `finished_inputs` | Has `worker run` finished this input before? |
+//! | `receipts` | Has `worker run` recorded this task's outcome, so that the task may be acknowledged? |
 
 mod admission;
 mod arrivals;
@@ -60,6 +61,7 @@ mod policy;
 mod prefetch;
 mod ramp;
 mod readiness;
+mod receipts;
 mod recently_finished;
 mod settings;
 mod settle;
@@ -88,6 +90,7 @@ pub use interface::{
 pub(crate) use interface::{Exit, StopReason};
 pub(crate) use policy::Disposition;
 pub use policy::{FailurePolicy, OnFailure};
+pub use receipts::LedgerNews;
 pub use settings::{Ack, BreakerMode, ExitSettings, PrefetchMode, Settings};
 pub use wq_slots::{CannotRun, DeliveredTask, ExitStatus, Moment, Outcome, StopSignal};
 
@@ -112,6 +115,7 @@ pub struct Worker {
     budget: budget::TaskBudget,
     cancelled: cancellations::CancelledTasks,
     finished_inputs: finished_inputs::FinishedInputs,
+    receipts: receipts::Receipts,
     recently_finished: recently_finished::RecentlyFinished,
     exit: exit::ExitWatch,
     stop: stop::Stop,
@@ -139,6 +143,7 @@ impl Worker {
             budget: budget::TaskBudget::new(settings.exit.max_tasks),
             cancelled: cancellations::CancelledTasks::default(),
             finished_inputs: finished_inputs::FinishedInputs::default(),
+            receipts: receipts::Receipts::default(),
             recently_finished: recently_finished::RecentlyFinished::new(
                 settings.loss_detection_time,
             ),
@@ -150,9 +155,29 @@ impl Worker {
         }
     }
 
-    /// Removes and returns the next action that the event loop must execute.
+    /// Removes and returns the next action that the event loop must execute. An acknowledgement is returned only when
+    /// the outcomes that were reported before it are recorded, so it may even follow [`WorkerAction::Exit`].
     pub fn poll(&mut self) -> Option<WorkerAction> {
-        self.actions.pop_front()
+        loop {
+            if let Some(tokens) = self.receipts.release() {
+                return Some(WorkerAction::Acknowledge(tokens));
+            }
+
+            match self.actions.pop_front()? {
+                WorkerAction::Acknowledge(tokens) => self.receipts.hold(tokens),
+                action => return Some(action),
+            }
+        }
+    }
+
+    /// Whether a `worker run` has yet to record an outcome that this worker has reported.
+    pub fn awaits_ledger(&self) -> bool {
+        self.receipts.is_awaited()
+    }
+
+    /// Whether an acknowledgement waits for a `worker run` to record its task's outcome.
+    pub fn holds_acks(&self) -> bool {
+        self.receipts.holds_acks()
     }
 
     /// Removes the pending `WorkerAction::Report`s and returns their events. The other actions stay queued, in order.
@@ -177,11 +202,13 @@ impl Worker {
         if matches!(input, Input::NotAcknowledged(_) | Input::OutputLost(_)) {
             self.retract_exit();
         }
-        if self.stop.has_exited() {
+        // The last outcomes may be recorded after the exit.
+        if self.stop.has_exited() && !matches!(input, Input::Ledger(_)) {
             return;
         }
 
         match input {
+            Input::Ledger(news) => return self.receipts.on_news(news),
             Input::Connected if !self.is_stopping() => {
                 self.exit.on_connected(self.now);
                 self.apply_exit_decisions();

@@ -33,9 +33,6 @@ impl EventLoop<'_> {
     ) -> Result<Option<Transition>, Fault> {
         loop {
             self.apply_run_instructions();
-            if let Some(subscription) = subscription.as_deref_mut() {
-                self.acknowledge_recorded(subscription)?;
-            }
 
             let action = self.core.poll();
             // The publisher is flushed only at the end of a series of `Publish` actions, so that they form one batch.
@@ -116,7 +113,7 @@ impl EventLoop<'_> {
 
             // The remaining actions need a channel.
             WorkerAction::Acknowledge(tokens) => match subscription {
-                Some(subscription) => self.acknowledge(tokens, subscription)?,
+                Some(subscription) => self.acknowledge(&tokens, subscription)?,
                 None => self.on_acks_unsent(tokens.len()),
             },
             WorkerAction::Requeue(token) => {
@@ -138,7 +135,7 @@ impl EventLoop<'_> {
         Ok(None)
     }
 
-    /// Tells the state machine that `count` tasks could not be acknowledged for lack of a channel. A `worker run` need
+    /// Tells the state machine that `count` tasks could not be acknowledged for lack of a working channel. A `worker run` need
     /// not know: it records finished inputs itself, and skips them when it is resumed.
     fn on_acks_unsent(&mut self, count: usize) {
         let belongs_to_run = self.outcomes.is_some();
@@ -188,7 +185,7 @@ impl EventLoop<'_> {
 
     fn acknowledge(
         &mut self,
-        tokens: Vec<AckToken>,
+        tokens: &[AckToken],
         subscription: &mut Subscription,
     ) -> Result<(), Fault> {
         let has_lost_output = self.flush_and_detect_loss();
@@ -201,14 +198,9 @@ impl EventLoop<'_> {
             return Ok(());
         }
 
-        if let Some(outcomes) = &mut self.outcomes {
-            outcomes.hold(tokens);
-            return Ok(());
-        }
-
-        let sent = subscription.acknowledge(&tokens);
+        let sent = subscription.acknowledge(tokens);
         if sent.is_err() {
-            self.input(Input::NotAcknowledged(tokens.len()));
+            self.on_acks_unsent(tokens.len());
         }
         sent
     }

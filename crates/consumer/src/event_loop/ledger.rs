@@ -2,11 +2,10 @@
 
 use super::EventLoop;
 use crate::connection::Subscription;
-use crate::core::{Input, TaskEvent};
+use crate::core::{Input, LedgerNews, TaskEvent, WorkerAction};
 use crate::inbox::Incoming;
 use crate::outcomes::Outcomes;
-use wq_base::Fault;
-use wq_slots::{DeliveredTask, Lines};
+use wq_slots::{DeliveredTask, Lines, Moment};
 
 impl EventLoop<'_> {
     /// Passes pending instructions from the `worker run`, such as a halt, to the worker's state machine. Call this
@@ -25,11 +24,26 @@ impl EventLoop<'_> {
     /// Passes `event` to the `worker run` for recording, unless stdout has failed. A task whose JSON event was not
     /// written does not count as finished, and must run again.
     pub(super) fn record_outcome(&mut self, job: &DeliveredTask, event: &TaskEvent) {
-        if let Some(outcomes) = &mut self.outcomes {
-            self.reporter.flush();
-            if self.reporter.write_error().is_none() {
-                outcomes.on_event(job, event);
-            }
+        let Some(outcomes) = &mut self.outcomes else {
+            return;
+        };
+        self.reporter.flush();
+        if self.reporter.write_error().is_some() {
+            return;
+        }
+
+        let Some(reported) = outcomes.on_event(job, event) else {
+            return;
+        };
+        if reported.is_pending {
+            let pending = Input::Ledger(LedgerNews::Pending);
+            self.core.handle(Moment::now(), pending);
+        }
+
+        // No task may start before the run has had the chance to halt the job.
+        while reported.may_halt && self.core.awaits_ledger() {
+            let news = outcomes.wait_for_ledger();
+            self.core.handle(Moment::now(), news);
         }
     }
 
@@ -56,25 +70,18 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Acknowledges the tasks whose outcomes the `worker run` has recorded by now.
-    pub(super) fn acknowledge_recorded(
-        &mut self,
-        subscription: &mut Subscription,
-    ) -> Result<(), Fault> {
-        while let Some(tokens) = self.outcomes.as_mut().and_then(Outcomes::release) {
-            subscription.acknowledge(&tokens)?;
-        }
-        Ok(())
-    }
-
     /// Waits until the `worker run` has recorded the last outcomes, and acknowledges their tasks. A signal, or the end
     /// of the SSH session of `-S`, cuts the wait short. No recorded task runs twice because of that, since a resumed
     /// job skips recorded inputs even if they were not acknowledged.
     pub(super) fn await_and_acknowledge_last(&mut self, subscription: &mut Subscription) {
         loop {
             self.apply_run_instructions();
-            let is_connected = self.acknowledge_recorded(subscription).is_ok();
-            if !is_connected || !self.outcomes.as_ref().is_some_and(Outcomes::awaits_receipt) {
+            while let Some(WorkerAction::Acknowledge(tokens)) = self.core.poll() {
+                if subscription.acknowledge(&tokens).is_err() {
+                    return;
+                }
+            }
+            if !self.core.holds_acks() {
                 return;
             }
 

@@ -1,15 +1,13 @@
-//! Hands the final outcomes of tasks to a `worker run`, and delays their acknowledgements until the run has recorded
-//! them.
+//! Hands the final outcomes of tasks to a `worker run`, and turns its notices into inputs of the worker's state machine.
 
 mod describe;
 
 use crate::config::Config;
-use crate::core::{Input, TaskEvent};
+use crate::core::{Input, LedgerNews, TaskEvent};
 use crate::inbox::Outbox;
 use crossbeam_channel::Receiver;
 use std::collections::{HashMap, VecDeque};
 use std::time::UNIX_EPOCH;
-use wq_amqp::AckToken;
 use wq_queue::task::Batches;
 use wq_slots::sink::{
     Ending, Failure, HaltAction, Notice, OutcomeSink, Output, Progress, Receipt, StoredFile,
@@ -36,6 +34,14 @@ impl Exited {
     }
 }
 
+/// What has become of a final outcome that was passed to the `worker run`.
+pub(crate) struct Reported {
+    /// Whether the run has yet to record the outcome.
+    pub is_pending: bool,
+    /// Whether the outcome may halt the job.
+    pub may_halt: bool,
+}
+
 pub(crate) struct Outcomes<'a> {
     sink: &'a dyn OutcomeSink,
     notices: Receiver<Notice>,
@@ -47,14 +53,6 @@ pub(crate) struct Outcomes<'a> {
     is_live: bool,
     exited: HashMap<usize, Exited>,
     has_seen_added_task: bool,
-    /// The total number of task outcomes that the `worker run` accepted but could not record immediately. The field
-    /// `recorded` counts how many of these outcomes have been recorded by now.
-    pending: u64,
-    recorded: u64,
-    /// The groups of acknowledgements that wait until the `worker run` has recorded their tasks' outcomes. The number
-    /// with each group is how many outcomes must be recorded (the field `recorded`) before the group is sent.
-    held: VecDeque<(u64, Vec<AckToken>)>,
-    is_closed: bool,
 }
 
 impl<'a> Outcomes<'a> {
@@ -73,10 +71,6 @@ impl<'a> Outcomes<'a> {
             sink,
             exited: HashMap::new(),
             has_seen_added_task: false,
-            pending: 0,
-            recorded: 0,
-            held: VecDeque::new(),
-            is_closed: false,
         }
     }
 
@@ -99,12 +93,23 @@ impl<'a> Outcomes<'a> {
         self.inputs.pop_front()
     }
 
+    /// Waits until the `worker run` has said more about the pending outcomes, or until the SSH session of `-S` ends.
+    /// All other inputs stay queued.
+    pub(crate) fn wait_for_ledger(&mut self) -> Input {
+        loop {
+            let is_news = |input: &Input| matches!(input, Input::Ledger(_));
+            let index = self.inputs.iter().position(is_news);
+            if let Some(input) = index.and_then(|index| self.inputs.remove(index)) {
+                return input;
+            }
+
+            self.on_notice(self.notices.recv().unwrap_or(Notice::Closed));
+        }
+    }
+
     fn on_notice(&mut self, notice: Notice) {
         let input = match notice {
-            Notice::Recorded(count) => {
-                self.recorded = count;
-                return;
-            }
+            Notice::Recorded(count) => Input::Ledger(LedgerNews::Recorded(count)),
             Notice::Finished(positions) => Input::FinishedInputs(self.batches.clone(), positions),
             Notice::NewList(batches) => {
                 self.batches = batches.clone();
@@ -115,7 +120,7 @@ impl<'a> Outcomes<'a> {
             Notice::FinishedElsewhere => return,
             Notice::Halt(halt) => Input::Halt(halt),
             Notice::Closed => {
-                self.is_closed = true;
+                self.inputs.push_back(Input::Ledger(LedgerNews::Closed));
                 Input::Halt(HaltAction::Terminate)
             }
         };
@@ -165,10 +170,10 @@ impl<'a> Outcomes<'a> {
 
     /// Reports a task's `event` to the `worker run`, with the task's final outcome if no further attempt follows. If
     /// the task will be retried, the failed attempt's stdout is dropped, unless output is printed as it arrives.
-    pub(crate) fn on_event(&mut self, job: &DeliveredTask, event: &TaskEvent) {
+    pub(crate) fn on_event(&mut self, job: &DeliveredTask, event: &TaskEvent) -> Option<Reported> {
         if matches!(event, TaskEvent::Received) {
             self.report_start(job);
-            return;
+            return None;
         }
 
         let ending = describe::ending(job, event);
@@ -178,13 +183,13 @@ impl<'a> Outcomes<'a> {
         }
 
         let failure = describe::failure(job, event, &exited.stderr).map(Box::new);
-        match ending {
-            Some(ending) => {
-                let outcome = self.final_outcome(job, event, ending, failure);
-                self.record(&outcome, &exited.output);
-            }
-            None => self.report_unfinished(job, failure, exited.output),
-        }
+        let Some(ending) = ending else {
+            self.report_unfinished(job, failure, exited.output);
+            return None;
+        };
+
+        let outcome = self.final_outcome(job, event, ending, failure);
+        Some(self.record(&outcome, &exited.output))
     }
 
     /// Removes and returns the output of the command that has run `job`. It is empty if no command has run.
@@ -259,21 +264,17 @@ impl<'a> Outcomes<'a> {
         }
     }
 
-    /// Passes `outcome` to the `worker run`. If the outcome may halt the job, waits until the run has recorded it, or
-    /// until the SSH session of `-S` ends.
-    fn record(&mut self, outcome: &TaskOutcome, output: &Output) {
-        if self.sink.record(outcome, output) == Receipt::Pending {
-            self.pending += 1;
-        }
-
+    fn record(&self, outcome: &TaskOutcome, output: &Output) -> Reported {
         let settings = self.sink.settings();
         let may_halt = if outcome.ending.is_success() {
             settings.halts_on_success
         } else {
             settings.halts_on_failure
         };
-        while may_halt && self.recorded < self.pending && !self.is_closed {
-            self.on_notice(self.notices.recv().unwrap_or(Notice::Closed));
+
+        Reported {
+            is_pending: self.sink.record(outcome, output) == Receipt::Pending,
+            may_halt,
         }
     }
 
@@ -310,27 +311,6 @@ impl<'a> Outcomes<'a> {
         } else {
             self.position(job)
         }
-    }
-
-    pub(crate) fn hold(&mut self, tokens: Vec<AckToken>) {
-        self.held.push_back((self.pending, tokens));
-    }
-
-    /// Removes and returns the next group of delayed acknowledgements, if the `worker run` has recorded their tasks'
-    /// outcomes.
-    pub(crate) fn release(&mut self) -> Option<Vec<AckToken>> {
-        let (pending, _) = self.held.front()?;
-        if *pending > self.recorded {
-            return None;
-        }
-
-        self.held.pop_front().map(|(_, tokens)| tokens)
-    }
-
-    /// Whether some acknowledgements still wait for the `worker run` to confirm that it has recorded their tasks'
-    /// outcomes. False once the channel from the run is closed, since no confirmation can arrive then.
-    pub(crate) fn awaits_receipt(&self) -> bool {
-        !self.held.is_empty() && !self.is_closed
     }
 }
 

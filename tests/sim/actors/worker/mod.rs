@@ -11,7 +11,8 @@ use crate::audit::{Audit, key};
 use crate::fleet::FleetPlan;
 use crate::sabotage::Sabotage;
 use crate::world::{ActorEvent, ActorId, DispatchEvent, InFlight, Port, Role, Wakes, World};
-use settings::{config, fleet_settings, settings};
+pub use settings::settings;
+use settings::{config, fleet_settings};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use steering::Obligations;
@@ -49,6 +50,25 @@ pub struct WorkerPlan {
 }
 
 impl WorkerPlan {
+    /// Returns the plan of a worker with a fixed prefetch count, which meets no fault of its own and retries nothing.
+    pub fn plain(slots: usize, prefetch: u16) -> Self {
+        Self {
+            slots,
+            prefetch,
+            prefetch_mode: PrefetchMode::Fixed,
+            queue_type: Some(QueueType::Classic),
+            on_failure: OnFailure::Drop,
+            retries: 0,
+            backoff: Duration::from_millis(1),
+            max_redeliveries: 20,
+            exit_when_empty: false,
+            rate: None,
+            is_persistent: false,
+            spawn_failure_percent: 0,
+            fleet: FleetPlan::default(),
+        }
+    }
+
     /// Returns this plan with `--prefetch auto`.
     pub fn with_auto_prefetch(self) -> Self {
         Self {

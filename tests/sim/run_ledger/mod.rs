@@ -1,9 +1,14 @@
-//! Drives the ledger of `worker run` through sessions that end in kills, power cuts and a lost stdout, with a
-//! broker that forgets acknowledgements and doubles tasks.
+//! Runs the worker's state machine with the ledger of `worker run`, through sessions that end in kills, power cuts and
+//! a lost stdout. The broker forgets acknowledgements, doubles tasks and drops connections, and outcomes may take a
+//! while to reach the ledger, as they do from a host.
 //!
-//! The rules: every input is printed, in order if that is asked for. An input that the ledger has on disk never
-//! runs or prints again. Only the output that was being written, or a power cut's unsynced entries, may repeat.
+//! The rules: a task is acknowledged only after the ledger has its outcome. Every input is printed, in order if that is
+//! asked for. An input that the ledger has on disk never runs or prints again. Only the output that was being written,
+//! or a power cut's unsynced entries, may repeat.
 
+mod session;
+
+use session::Session;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::Cursor;
 use wq_broker_model::random::Random;
@@ -16,7 +21,11 @@ const SEEDS: u64 = 3000;
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Sabotage {
     RecordsBeforePrinting,
+    /// The worker is not told that an outcome is pending.
     AcknowledgesBeforeRecording,
+    /// The worker is told that an outcome is recorded when only the one before it is.
+    ConfirmsOneTooMany,
+    /// The worker is not told which inputs are finished.
     TrustsTheBroker,
     KeepsTornEntry,
 }
@@ -30,6 +39,8 @@ struct World {
     order: Order,
     length: u64,
     queue: VecDeque<u64>,
+    /// The delivered inputs that are not acknowledged, by delivery tag.
+    unacknowledged: BTreeMap<u64, u64>,
     /// Acknowledgements that the broker has not written to disk.
     unflushed: Vec<u64>,
     journal: Vec<u8>,
@@ -54,6 +65,7 @@ impl World {
             sabotage,
             length,
             queue: (1..=length).collect(),
+            unacknowledged: BTreeMap::new(),
             unflushed: Vec::new(),
             journal: Vec::new(),
             synced: 0,
@@ -117,30 +129,21 @@ impl World {
         }
         self.has_stdout = true;
         self.print_due(&mut ledger)?;
-        while !self.queue.is_empty() {
-            // Any of the first few tasks may end next.
-            let index = self.random.index(self.queue.len().min(4));
-            let input = self.queue[index];
-            if self.sabotage == Some(Sabotage::AcknowledgesBeforeRecording) {
-                self.queue.remove(index);
-                self.queue.insert(index, 0);
-            }
-            let is_skipped =
-                ledger.is_finished(input) && self.sabotage != Some(Sabotage::TrustsTheBroker);
-            if input > 0 && !is_skipped {
-                self.run_task(input, &mut ledger)?;
-            }
-            self.maybe_crash()?;
-            self.acknowledge(index);
-        }
-        Ok(ledger)
+
+        let ended = Session::new(self, &mut ledger).run();
+        self.requeue_all();
+        ended.map(|()| ledger)
     }
 
-    fn run_task(&mut self, input: u64, ledger: &mut Ledger) -> Result<(), Crash> {
-        if self.recorded.contains_key(&input) {
-            self.violations.push(format!("{input} ran again"));
+    /// Does what the broker does when the worker's connection ends.
+    fn requeue_all(&mut self) {
+        for input in std::mem::take(&mut self.unacknowledged).into_values().rev() {
+            self.queue.push_front(input);
         }
-        self.maybe_crash()?;
+    }
+
+    /// Prints or stores the output of `input`, and records its success.
+    fn record(&mut self, input: u64, ledger: &mut Ledger) -> Result<(), Crash> {
         let settled = Entry::settled(input, Ending::Done);
         let step = ledger.step(input);
         if step == Step::Print && self.sabotage == Some(Sabotage::RecordsBeforePrinting) {
@@ -219,8 +222,15 @@ impl World {
     }
 
     /// The broker writes acknowledgements later than the ledger is synced, and sometimes has a task twice.
-    fn acknowledge(&mut self, index: usize) {
-        let input = self.queue.remove(index).unwrap();
+    fn acknowledge(&mut self, tag: u64) {
+        let Some(input) = self.unacknowledged.remove(&tag) else {
+            return;
+        };
+        if !self.recorded.contains_key(&input) {
+            self.violations
+                .push(format!("{input} was acknowledged before it was recorded"));
+        }
+
         self.unflushed.push(input);
         if self.random.chance(5) {
             self.queue.push_back(input);
@@ -257,6 +267,7 @@ fn every_misuse_of_the_ledger_is_found() {
     for sabotage in [
         Sabotage::RecordsBeforePrinting,
         Sabotage::AcknowledgesBeforeRecording,
+        Sabotage::ConfirmsOneTooMany,
         Sabotage::TrustsTheBroker,
         Sabotage::KeepsTornEntry,
     ] {
