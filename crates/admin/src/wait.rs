@@ -12,10 +12,9 @@ use wq_base::output::Report;
 use wq_base::{Fault, Kind, counted, terms};
 use wq_observer::completion::core::{ActiveSenders, Completion, OnUnknown, Role};
 use wq_observer::completion::{Caller, await_verdict};
-use wq_observer::observe::history_reader::{AwaitsUs, SENDER_TIMEOUT};
 use wq_observer::observe::{Count, QueueStats, Snapshot};
-use wq_queue::barrier;
 use wq_queue::queues::Bounds;
+use wq_queue::sender_pipe::feeds_sender;
 
 /// How long the management API may keep failing once it is all that the verdict lacks. The broker is up then, so a longer
 /// failure is probably a mistake in the API's URL or credentials.
@@ -26,17 +25,13 @@ const API_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Waits until no task of the queue is waiting, running or delayed.
 ///
 /// # Errors
-/// [`Kind::Other`] if there are dead letters.
+/// [`Kind::Other`] if there are dead letters, and [`Kind::Usage`] if this call feeds a sender of the queue.
 pub(super) fn run(
     config: &Config,
     on_unknown: OnUnknown,
     report: &mut Report,
 ) -> Result<(), Fault> {
-    let start_time = match on_unknown {
-        OnUnknown::Ignore => Duration::ZERO,
-        OnUnknown::KeepWaiting => SENDER_TIMEOUT,
-    };
-    let start_deadline = Instant::now() + start_time;
+    refuse_to_feed_sender(config)?;
     let queues = config.job_queues();
 
     loop {
@@ -45,9 +40,9 @@ pub(super) fn run(
             config,
             report,
             stats: StatsPoller::default(),
-            start_deadline,
         };
         let snapshot = await_verdict(core, &queues, &config.connector, &wait)?;
+        refuse_to_feed_sender(config)?;
 
         // Without the API's counts, the verdict may have missed tasks that only the API shows.
         match &config.management {
@@ -55,6 +50,21 @@ pub(super) fn run(
             _ => return finish(config, &snapshot, on_unknown, report),
         }
     }
+}
+
+/// Fails if this call writes to the pipe from which a sender of its queue reads. The programs of a pipeline start in any
+/// order, so this is checked again while waiting, and before the verdict is reported.
+fn refuse_to_feed_sender(config: &Config) -> Result<(), Fault> {
+    let queue = &config.queue.name;
+    if !feeds_sender(queue) {
+        return Ok(());
+    }
+
+    let text = format!(
+        "cannot wait inside a pipeline that feeds queue `{queue}`, because its earlier lines may be unsent; \
+         send each stage with a call of its own: stage1 | new_task -f - && worker wait && stage2 | new_task -f -"
+    );
+    Err(Fault::new(Kind::Usage, text))
 }
 
 /// Waits until the management API replies. Fails after `--retry-for`, or after [`API_TIMEOUT`] if that has no limit.
@@ -87,13 +97,9 @@ struct Wait<'a> {
     config: &'a Config,
     report: &'a Report,
     stats: StatsPoller,
-    /// Until when this call waits for the start of a sender that it feeds.
-    start_deadline: Instant,
 }
 
 impl Caller for Wait<'_> {
-    const AWAITS_US: AwaitsUs = barrier::awaits_us;
-
     fn accepts_deleted_queue(&self) -> bool {
         !terms::is_job()
     }
@@ -120,12 +126,7 @@ impl Caller for Wait<'_> {
     }
 
     fn warn_of_active_senders(&self, senders: &ActiveSenders) {
-        // A barrier always waits a moment for its sender, and following the warning's advice would break the barrier.
-        if barrier::is_announced() {
-            self.report.note(&senders.description);
-        } else {
-            self.report.warn(&senders.warning());
-        }
+        self.report.warn(&senders.warning());
     }
 
     fn warn_always(&self, text: &str) {
@@ -142,9 +143,7 @@ impl Caller for Wait<'_> {
 
     fn sleep_until(&self, deadline: Instant) -> Result<bool, Fault> {
         self.config.sleep_until(deadline)?;
-        barrier::await_starting_sender(self.start_deadline, self.report, |until| {
-            self.config.sleep_until(until)
-        })?;
+        refuse_to_feed_sender(self.config)?;
         Ok(false)
     }
 }

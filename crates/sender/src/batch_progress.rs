@@ -3,11 +3,10 @@
 
 use crate::counts::SendCounts;
 use crate::input::Pending;
-use std::fs::File;
 use std::process;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use wq_amqp::connector::Connector;
 use wq_base::{Fault, now_ms, signal_flag};
 use wq_queue::history::{Batch, CutShort, Origin, Writer};
@@ -18,9 +17,6 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a sender that reads a pipe waits for its first history record to be written before it sends any task.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// How often an idle sender checks how far its pipe has been drained.
-const DRAIN_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) struct BatchHistory {
     writer: Writer,
@@ -59,14 +55,12 @@ impl BatchHistory {
 
         let batch = Batch {
             id: input.recorded_batch(),
-            pipe: input.pipe().map(|pipe| pipe.name.clone()),
-            drained_ms: input.pipe().map(|_| 0),
             ..Batch::default()
         };
         writer.set_batch(batch.clone());
 
         // After Ctrl+C, a closed pipe does not mean that the list is complete, so watch for signals.
-        let was_signalled = if input.pipe().is_some() {
+        let was_signalled = if input.is_pipe() {
             Some(signal_flag())
         } else {
             None
@@ -84,8 +78,8 @@ impl BatchHistory {
 
     /// Writes a record to the queue's history stream which says that this `new_task` call is sending tasks. With input
     /// from a pipe, the record must exist before the first task has run, or `worker wait` could return too early.
-    pub(crate) fn announce(&self, start_lock: Option<File>) {
-        self.writer.resume_and_wait(OPEN_TIMEOUT, start_lock);
+    pub(crate) fn announce(&self) {
+        self.writer.resume_and_wait(OPEN_TIMEOUT);
     }
 
     /// Records the latest `counts` in the queue's history stream. Does nothing until the broker has confirmed a task,
@@ -109,30 +103,6 @@ impl BatchHistory {
         } else {
             self.writer.resume();
         }
-    }
-
-    /// Records up to which time all input from the pipe has been confirmed, for a `worker wait` that feeds the pipe.
-    /// Returns when to call this again, or `None` if no pipe is open.
-    pub(crate) fn record_drain(
-        &mut self,
-        counts: SendCounts,
-        input: &Pending,
-        now: Instant,
-    ) -> Option<Instant> {
-        let pipe = input.pipe().filter(|_| !input.is_read())?;
-
-        let is_confirmed = counts.sent == counts.confirmed + counts.failed;
-        let drained_ms = input.drained_ms();
-        if is_confirmed && drained_ms > self.batch.drained_ms {
-            self.batch.drained_ms = drained_ms;
-            self.writer.set_batch(self.batch.clone());
-
-            // The next regular record may be seconds away.
-            if pipe.has_barrier() {
-                self.writer.wake();
-            }
-        }
-        Some(now + DRAIN_INTERVAL)
     }
 
     /// Whether a read error or a signal may have ended the input before the end of the list.

@@ -13,6 +13,7 @@ use crate::sent_log::SentLog;
 use crate::unsent::Unsent;
 use crate::{metrics_file, send};
 use crossbeam_channel::{Receiver, select};
+use std::os::unix::net::UnixDatagram;
 use std::time::Instant;
 use wq_base::output::Report;
 use wq_base::{
@@ -61,6 +62,7 @@ fn send_list(
     let connector = make_connector(when_interrupted.clone())?;
     let Opened {
         mut parts,
+        pipe_notice: _pipe_notice,
         group_guard,
         skipped_failures,
     } = open(config, files, &when_interrupted, report)?;
@@ -122,6 +124,8 @@ fn final_counts(parts: &Components<'_>) -> SendCounts {
 /// A bulk send that is ready to start.
 struct Opened<'a> {
     parts: Components<'a>,
+    /// Keeps a `worker wait` from feeding the list's pipe.
+    pipe_notice: Option<UnixDatagram>,
     /// Once this guard is dropped, `--group` stops waiting for more lines.
     group_guard: Option<GroupGuard>,
     /// The number of failed tasks in the job log that `--resume` does not send again.
@@ -141,9 +145,7 @@ fn open<'a>(
     let list = interruptible(when_interrupted, move || {
         TaskList::open(&source, group, empty)
     })?;
-    if config.send.records_history {
-        list.hold_barriers();
-    }
+    let pipe_notice = list.announce_pipe(&config.send.queue.name);
 
     let (sent_log, sent_bodies) = match &files.skip_sent {
         Some(path) => {
@@ -169,7 +171,7 @@ fn open<'a>(
     let skipped_failures = logged.as_ref().map_or(0, LoggedTasks::skipped_failures);
 
     let size = list.size();
-    let pipe = list.pipe();
+    let is_pipe = list.is_pipe();
     let group_guard = list.group_guard();
     let chunks = list.read_in_background(Selection {
         logged,
@@ -178,7 +180,7 @@ fn open<'a>(
     })?;
 
     let parts = Components {
-        pending: Pending::list(chunks, size, pipe, &config.task),
+        pending: Pending::list(chunks, size, is_pipe, &config.task),
         recorder: Recorder::new(unsent, sent_log),
         history: None,
         printer,
@@ -186,6 +188,7 @@ fn open<'a>(
     };
     Ok(Opened {
         parts,
+        pipe_notice,
         group_guard,
         skipped_failures,
     })

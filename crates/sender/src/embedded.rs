@@ -130,12 +130,13 @@ impl List {
         report: &mut Report,
         on_complete: impl FnOnce() -> Result<(), Fault> + Send,
     ) -> (u64, Result<(), Fault>) {
+        let _pipe_notice = self.input.announce_pipe(&queue.name);
         let send_config = self.send_config(queue.clone());
         let reporter_config = self.reporter_config(queue);
         let task_options = self.task_options(batch);
 
         let size = self.input.size();
-        let pipe = self.input.pipe();
+        let is_pipe = self.input.is_pipe();
         let group_guard = self.input.group_guard();
         // Put back the entries that were read ahead, so that they are sent first.
         let input = self.input.unread(self.read_ahead).filtered(filter);
@@ -152,7 +153,7 @@ impl List {
         };
 
         let mut parts = Components {
-            pending: Pending::list(chunks, size, pipe, &task_options),
+            pending: Pending::list(chunks, size, is_pipe, &task_options),
             recorder: Recorder::default(),
             history: None,
             printer,

@@ -1,7 +1,6 @@
 //! Performs the I/O for the state machine `Completion`, until it has decided whether the job is finished.
 
 use super::core::{ActiveSenders, Answer, Completion, Outages, Question, Step};
-use crate::observe::history_reader::AwaitsUs;
 use crate::observe::{
     HOLD_NOTICE, JobQueues, MARKER_PREFIX, Observer, PauseState, Plan, Poller, QueueStats,
     Snapshot, Workers,
@@ -17,8 +16,6 @@ use wq_queue::queues::{Auxiliary, QueueName};
 /// The operations that differ between the two callers of `await_verdict`: `worker wait`, and a worker with
 /// `--until-done`.
 pub trait Caller {
-    const AWAITS_US: AwaitsUs = |_| false;
-
     /// Whether a deleted work queue counts as empty while it has workers, instead of being an error.
     fn accepts_deleted_queue(&self) -> bool;
 
@@ -67,7 +64,6 @@ pub fn await_verdict<C: Caller>(
         may_write_index: true,
     };
     driver.observer.prepare_for_verdict();
-    driver.observer.awaits_us = C::AWAITS_US;
     if caller.accepts_deleted_queue() {
         driver.observer.accept_deleted_queue();
     }

@@ -40,7 +40,7 @@ pub use snapshot::{QueueStats, Senders, Snapshot};
 
 use crate::requests::{Client, Survey, WorkerRequest, WorkerStatus};
 use counter::Counter;
-use history_reader::{AwaitsUs, RecentSenders, SENDER_TIMEOUT, recent_senders};
+use history_reader::{RecentSenders, SENDER_TIMEOUT, recent_senders};
 use pause::PauseReader;
 use std::time::{Duration, Instant};
 use wq_amqp::Connection;
@@ -61,14 +61,12 @@ pub struct Observer {
     /// When the job's history was last checked for senders, and which senders were still sending then.
     active_senders: Option<(Instant, Vec<String>)>,
     lost_sender: Option<String>,
-    pub awaits_us: AwaitsUs,
 }
 
 /// The steps of an observation that use the client's connection: looking for senders, and asking the workers.
 struct ClientSteps<'a> {
     client: &'a mut Client,
     work: &'a QueueName,
-    awaits_us: AwaitsUs,
     reads_senders: bool,
     workers: Workers,
     is_concurrent: bool,
@@ -92,9 +90,7 @@ impl ClientSteps<'_> {
         };
 
         let list_senders = || match history_connection {
-            Some(Ok(mut connection)) => {
-                Some(recent_senders(&mut connection, self.work, self.awaits_us))
-            }
+            Some(Ok(mut connection)) => Some(recent_senders(&mut connection, self.work)),
             Some(Err(fault)) => Some(Err(fault)),
             None => None,
         };
@@ -132,7 +128,6 @@ impl Observer {
             may_read_history: true,
             active_senders: None,
             lost_sender: None,
-            awaits_us: |_| false,
         }
     }
 
@@ -216,7 +211,6 @@ impl Observer {
         let mut client_steps = ClientSteps {
             client: &mut self.client,
             work: &self.work,
-            awaits_us: self.awaits_us,
             reads_senders: plan.reads_senders && self.may_read_history,
             workers: plan.workers,
             is_concurrent,
@@ -242,8 +236,7 @@ impl Observer {
     /// Returns the senders that are still sending.
     pub fn senders(&mut self) -> Senders {
         let connection = self.client.connection();
-        let read = connection
-            .and_then(|connection| recent_senders(connection, &self.work, self.awaits_us));
+        let read = connection.and_then(|connection| recent_senders(connection, &self.work));
         self.update_senders(read)
     }
 

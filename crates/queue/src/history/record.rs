@@ -75,13 +75,6 @@ pub struct Batch {
     /// The number of tasks that may have reached the broker, including those that the broker has confirmed.
     pub published: u64,
     pub confirmed: u64,
-    /// If `new_task` reads its tasks from a pipe, a name for that pipe that is unique among all machines.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub pipe: Option<String>,
-    /// With `pipe`, a time in milliseconds since 1970 up to which all that was written to the pipe has been confirmed.
-    /// Releases before 0.9.0 do not record it.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub drained_ms: Option<u64>,
     /// Whether `new_task` stopped before the end of its input.
     #[serde(default, skip_serializing_if = "is_default")]
     pub cut_short: bool,

@@ -6,7 +6,6 @@ use super::record::{Attempt, Batch, Header, VERSION};
 use crate::queues::{Auxiliary, Declare, WorkQueue, declare_stream, declare_stream_nowait};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, never};
 use std::collections::VecDeque;
-use std::fs::File;
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
@@ -54,8 +53,6 @@ struct Shared {
     is_suspended: bool,
     /// Dropped after the next write, which wakes the caller of `resume_and_wait`.
     awaited_by: Option<Sender<()>>,
-    /// Holds the barriers in a sender's pipe.
-    start_lock: Option<File>,
     keeps_connection: bool,
 }
 
@@ -65,7 +62,6 @@ impl Shared {
             is_last: self.buffer.is_finished(),
             is_suspended: self.is_suspended,
             awaited_by: self.awaited_by.take(),
-            start_lock: self.start_lock.take(),
             keeps_connection: self.keeps_connection,
         }
     }
@@ -76,7 +72,6 @@ struct WriteRequest {
     is_last: bool,
     is_suspended: bool,
     awaited_by: Option<Sender<()>>,
-    start_lock: Option<File>,
     keeps_connection: bool,
 }
 
@@ -112,7 +107,6 @@ impl Writer {
             }),
             is_suspended: true,
             awaited_by: None,
-            start_lock: None,
             keeps_connection: true,
         }));
 
@@ -179,13 +173,11 @@ impl Writer {
     }
 
     /// Resumes like [`Self::resume`], then waits until a write has succeeded or failed. The wait is
-    /// limited to `timeout` plus an allowance for the round trips to the broker. The `start_lock` is kept until a
-    /// write has succeeded or been refused, however long that takes.
-    pub fn resume_and_wait(&self, timeout: Duration, start_lock: Option<File>) {
+    /// limited to `timeout` plus an allowance for the round trips to the broker.
+    pub fn resume_and_wait(&self, timeout: Duration) {
         let (sender, written) = bounded(0);
         let mut shared = lock(&self.shared);
         shared.awaited_by = Some(sender);
-        shared.start_lock = start_lock;
         shared.is_suspended = false;
         drop(shared);
         self.wake();
@@ -229,7 +221,7 @@ impl Writer {
     }
 
     /// Makes the background thread write now, without waiting for the write.
-    pub fn wake(&self) {
+    fn wake(&self) {
         let _ = self.wake.try_send(());
     }
 }
@@ -250,7 +242,6 @@ impl Sink {
     fn run(&mut self, woken: &Receiver<()>, on_refusal: impl FnOnce(&Fault)) -> Result<(), Fault> {
         let mut on_refusal = Some(on_refusal);
         let mut interval = INTERVAL;
-        let mut start_lock = None;
         loop {
             // Sleep until the next write is due or requested. `woken` disconnects when the `Writer` is dropped.
             if woken.recv_timeout(interval) == Err(RecvTimeoutError::Disconnected) {
@@ -264,12 +255,6 @@ impl Sink {
 
             let fault = self.write_unless_suspended(&request);
             drop(request.awaited_by);
-
-            // After an outage, the next write sends the records again, so barriers must go on waiting for them.
-            start_lock = start_lock.or(request.start_lock);
-            if !fault.as_ref().is_some_and(is_outage) {
-                start_lock = None;
-            }
 
             // Write less often if each write needs a new connection, or if the broker refuses the writes.
             let refusal = fault.filter(|fault| !is_outage(fault));

@@ -4,8 +4,11 @@ use super::record::{Chunk, EmptyRecords, ListRecord};
 use crossbeam_channel::{Receiver, Sender, bounded, select};
 use std::io;
 use std::num::NonZeroU32;
+use std::time::Duration;
 use wq_base::{Fault, spawn};
-use wq_queue::barrier::MAX_SILENCE;
+
+/// How long a pipe must be silent before the lines that are held back for a group are sent.
+const MAX_SILENCE: Duration = Duration::from_secs(1);
 
 /// The maximum size in bytes of a task that joins several lines (`--group`). It is half of RabbitMQ 4's default message
 /// limit, to leave room for a result that is larger than its task. A line above this size is sent alone.

@@ -12,16 +12,16 @@ use crate::sent_log::SentBodies;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use wq_base::stdio::Blocking;
 use wq_base::{Fault, Kind, escape, spawn};
-use wq_queue::barrier::{PipeReader, PipeWatch, pipe_name};
+use wq_queue::queues::QueueName;
+use wq_queue::sender_pipe::{self, Pipe};
 
 use std::ffi::OsString;
-use std::fs::File;
 use std::io::{self, Cursor, IsTerminal as _, Read};
 use std::iter;
 use std::num::NonZeroU32;
 use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 /// The maximum number of chunks of input that are read ahead of the sender. A chunk holds a few
 /// tens of kilobytes, or one large record.
@@ -61,14 +61,13 @@ impl ListSource {
         }
     }
 
-    /// If the input is a pipe, returns the name that identifies the pipe in this sender's history records.
-    fn pipe_name(&self) -> Option<String> {
+    fn pipe(&self) -> Option<Pipe> {
         let metadata = match self {
             Self::Words { .. } | Self::Combined { .. } => return None,
             _ if file::is_stdin(self.path()) => file::open(self.path()).ok()?.metadata(),
             _ => self.path().metadata(),
         };
-        pipe_name(&metadata.ok()?)
+        Pipe::of(&metadata.ok()?)
     }
 
     /// Whether the list is a pipe on stdin whose writer has already ended.
@@ -112,7 +111,7 @@ pub(crate) struct TaskList {
     reader: Reader,
     /// The input's size in bytes, or 0 if unknown.
     size: u64,
-    pipe: Option<Arc<PipeWatch>>,
+    pipe: Option<Pipe>,
     /// The number of records read so far, including those that are not sent.
     records_read: u64,
     /// A guard that lets `--group` keep waiting for more lines from a pipe while a group is incomplete. It is held
@@ -128,9 +127,9 @@ impl TaskList {
         empty: EmptyRecords,
     ) -> Result<Self, Fault> {
         let path = source.path().to_owned();
-        let pipe = source.pipe_name().map(PipeWatch::new);
+        let pipe = source.pipe();
         let (mut reader, size) =
-            open_reader(source, empty, pipe.clone()).map_err(|error| read_error(&path, error))?;
+            open_reader(source, empty).map_err(|error| read_error(&path, error))?;
 
         let (guard, stop) = GroupGuard::new();
         if let Some(group) = group {
@@ -156,21 +155,13 @@ impl TaskList {
         }
     }
 
-    pub(crate) fn pipe(&self) -> Option<Arc<PipeWatch>> {
-        self.pipe.clone()
+    pub(crate) fn is_pipe(&self) -> bool {
+        self.pipe.is_some()
     }
 
-    /// If the list is a pipe, makes barriers in it wait until the sender has opened its history.
-    pub(crate) fn hold_barriers(&self) {
-        let path = if file::is_stdin(&self.path) {
-            None
-        } else {
-            Some(self.path.as_path())
-        };
-
-        if let Some(pipe) = &self.pipe {
-            pipe.begin_start(path);
-        }
+    /// If the list is a pipe, makes a `worker wait` for `queue` refuse to feed it, until the returned socket is closed.
+    pub(crate) fn announce_pipe(&self, queue: &QueueName) -> Option<UnixDatagram> {
+        sender_pipe::announce(self.pipe?, queue).ok()
     }
 
     /// Returns a guard for the caller to hold while it sends tasks. Once the guard is dropped, `--group` stops waiting
@@ -272,18 +263,7 @@ impl TaskList {
 }
 
 /// Returns the reader for `source`, and the input's size in bytes, which is 0 if unknown.
-fn open_reader(
-    source: &ListSource,
-    empty: EmptyRecords,
-    pipe: Option<Arc<PipeWatch>>,
-) -> io::Result<(Reader, u64)> {
-    let watched = |file: File| -> Box<dyn Read + Send> {
-        match pipe {
-            Some(watch) => Box::new(PipeReader::new(file, watch)),
-            None => Box::new(Blocking(file)),
-        }
-    };
-
+fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, u64)> {
     match source {
         ListSource::Lines { path, separator } => {
             let file = open_list_file(path)?;
@@ -293,7 +273,7 @@ fn open_reader(
             } else {
                 0
             };
-            Ok((line_reader(watched(file), *separator, empty), size))
+            Ok((line_reader(Blocking(file), *separator, empty), size))
         }
         ListSource::Words { words, separator } => {
             let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
@@ -318,7 +298,10 @@ fn open_reader(
             } else {
                 0
             };
-            Ok((csv_reader(watched(file), options.clone(), empty), size))
+            Ok((
+                csv_reader(Box::new(Blocking(file)), options.clone(), empty),
+                size,
+            ))
         }
     }
 }

@@ -3,9 +3,7 @@
 use super::list::Chunks;
 use super::record::{Chunk, ListRecord};
 use crossbeam_channel::{Receiver, TryRecvError};
-use std::sync::Arc;
 use wq_base::Fault;
-use wq_queue::barrier::PipeWatch;
 use wq_queue::publisher::Content;
 use wq_queue::task::{Task, TaskOptions, Template, headers};
 
@@ -33,7 +31,7 @@ pub(crate) struct Pending {
     received: Chunk,
     /// The input's size in bytes, if known.
     size: Option<u64>,
-    pipe: Option<Arc<PipeWatch>>,
+    is_pipe: bool,
     template: Template,
     generates_ids: bool,
     /// Whether each task's ID must contain the task's position in the list. `worker run` needs this, because it tells
@@ -56,13 +54,13 @@ impl Pending {
     pub(crate) fn list(
         chunks: Chunks,
         size: Option<u64>,
-        pipe: Option<Arc<PipeWatch>>,
+        is_pipe: bool,
         options: &TaskOptions,
     ) -> Self {
         Self {
             chunks: Some(chunks),
             size,
-            pipe,
+            is_pipe,
             ..Self::empty(options)
         }
     }
@@ -72,7 +70,7 @@ impl Pending {
             chunks: None,
             received: Chunk::default(),
             size: None,
-            pipe: None,
+            is_pipe: false,
             template: Template::new(options),
             generates_ids: options.id.is_none(),
             keeps_numbers: options.batch.is_some(),
@@ -158,17 +156,8 @@ impl Pending {
         self.chunks.is_some() && self.size.is_none()
     }
 
-    pub(crate) fn pipe(&self) -> Option<&PipeWatch> {
-        self.pipe.as_deref()
-    }
-
-    /// Returns a time, in milliseconds since 1970, up to which all input from the pipe has been passed to the publisher.
-    /// Returns `None` while some input is waiting here.
-    pub(crate) fn drained_ms(&self) -> Option<u64> {
-        // The time is read first, because the records that it covers may arrive at any moment.
-        let drained_ms = self.pipe()?.drained_ms();
-        let is_empty = self.chunks().is_some_and(Receiver::is_empty) && self.held() == 0;
-        if is_empty { Some(drained_ms) } else { None }
+    pub(crate) fn is_pipe(&self) -> bool {
+        self.is_pipe
     }
 
     /// Whether no task is left to send, because the input is used up or `--halt` has stopped the sending.

@@ -16,5 +16,5 @@ pub use failures::LatestFailures;
 pub use gap::Gap;
 pub use reader::Reader;
 pub use scope::Scope;
-pub use senders::{AwaitsUs, SENDER_TIMEOUT};
+pub(crate) use senders::SENDER_TIMEOUT;
 pub(crate) use senders::{RecentSenders, recent_senders};

@@ -13,9 +13,6 @@ const SEPARATORS: &[u8] = b",;\t";
 /// The number of lines at the start of a CSV file that are examined to detect its separator and header.
 const SAMPLE_LINES: u64 = 32;
 
-const HELD_AT_BARRIER: &str = "`worker wait` has not waited for the first lines, which might have been a title; \
-    name the header's line with --csv-header, or use --csv-columns NAMES if there is no header";
-
 /// What the user has specified about the format of a CSV file, with the `--csv-*` options.
 #[derive(Clone, Debug, Default)]
 pub struct CsvOptions {
@@ -116,14 +113,7 @@ pub(super) fn detect(
     }
 
     let lines = SAMPLE_LINES.saturating_add(options.header_line.unwrap_or(0));
-    let may_end = |sample: &[u8], lines| {
-        let has_row = has_header_and_row(sample, lines, options);
-        if !has_row && options.seeks_header() && lines > 1 {
-            layout.warnings = vec![HELD_AT_BARRIER.to_owned()];
-        }
-        has_row
-    };
-    let sample = read_lines(input, lines, may_end, consumed)?;
+    let sample = read_lines(input, lines, consumed)?;
     layout.check_for_json(sample, options)?;
 
     // The first line may declare the separator, in which case the table starts below it.
@@ -150,20 +140,6 @@ pub(super) fn detect(
 
     layout.adopt(&table, options)?;
     Ok(layout)
-}
-
-/// Whether the first `lines` of a file, which are in `sample`, reach below its header. Lines with a single column may
-/// all be a title.
-fn has_header_and_row(sample: &[u8], lines: u64, options: &CsvOptions) -> bool {
-    if !options.seeks_header() {
-        return lines > options.header_line.unwrap_or(0);
-    }
-
-    let known = options.separator.or(declared_separator(sample));
-    SEPARATORS.iter().any(|separator| {
-        let rows = sample_rows(sample, known.unwrap_or(*separator), options.quotes, 1);
-        rows.iter().filter(|row| row.cells.len() > 1).count() > 1
-    })
 }
 
 /// Returns advice on how to send the input without `--csv`, if `sample` starts like JSON.

@@ -3,26 +3,20 @@
 use super::rows::{MAX_ROW, Quotes, Row, Rows};
 use memchr::memchr2_iter;
 use std::io::{self, Read};
-use wq_queue::barrier::is_barrier;
 
 /// Reads `input` into `buffer`, and returns the first `count` lines. The result does not depend on
-/// how many bytes each read returns. A barrier in a pipe ends the sample early, if `may_end` accepts the lines so far.
+/// how many bytes each read returns.
 pub(super) fn read_lines<'a>(
     input: &mut impl Read,
     count: u64,
-    mut may_end: impl FnMut(&[u8], u64) -> bool,
     buffer: &'a mut Vec<u8>,
 ) -> io::Result<&'a [u8]> {
     let mut lines = 0;
-    let mut complete_len = 0;
     let mut block = [0; 4096];
     while buffer.len() <= MAX_ROW {
         let size = match input.read(&mut block) {
             Ok(0) => break,
             Ok(size) => size,
-            Err(error) if is_barrier(&error) && may_end(&buffer[..complete_len], lines) => {
-                return Ok(&buffer[..complete_len]);
-            }
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
             Err(error) => return Err(error),
         };
@@ -38,9 +32,8 @@ pub(super) fn read_lines<'a>(
                 lines += 1;
             }
 
-            complete_len = line_end + 1;
             if lines == count {
-                return Ok(&buffer[..complete_len]);
+                return Ok(&buffer[..=line_end]);
             }
         }
     }

@@ -1,50 +1,35 @@
-//! Finds the pipes that this process keeps open.
-//!
-//! `new_task` hides its file descriptors from other processes, so it records the name of its input pipe in the history.
-//! All other information comes from `/proc`. On a system without `/proc`, nothing is found.
+//! Finds the pipes that this process keeps open. On a system without `/proc`, nothing is found.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs::{self, Metadata};
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::{iter, process};
-use wq_base::system::boot_id;
 
-/// The device and inode of a pipe.
-type Pipe = (u64, u64);
+/// The identity of a pipe on this machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Pipe {
+    pub(super) device: u64,
+    pub(super) inode: u64,
+}
 
-/// Pipes, each with the link in `/proc` of a descriptor that has it open.
-type OpenPipes = BTreeMap<Pipe, PathBuf>;
-
-fn pipe(file: &Metadata) -> Option<Pipe> {
-    if !file.file_type().is_fifo() {
-        return None;
+impl Pipe {
+    /// Returns `None` if `file` is not a pipe.
+    pub fn of(file: &Metadata) -> Option<Self> {
+        file.file_type().is_fifo().then(|| Self {
+            device: file.dev(),
+            inode: file.ino(),
+        })
     }
-    Some((file.dev(), file.ino()))
-}
-
-/// Returns a name for the pipe `file` that is unique among all machines, or `None` if `file` is not a pipe.
-pub fn pipe_name(file: &Metadata) -> Option<String> {
-    let (device, inode) = pipe(file)?;
-    Some(format!("{}:{device}:{inode}", boot_id()?))
-}
-
-/// Returns a path that opens the pipe `name`, if this process keeps that pipe open, directly or indirectly. The pipe's
-/// reader then cannot reach the end of its input before this process exits.
-pub fn fed_pipe(name: &str) -> Option<PathBuf> {
-    let numbers = name.strip_prefix(&boot_id()?)?.strip_prefix(':')?;
-    let (device, inode) = numbers.split_once(':')?;
-    let pipe = (device.parse().ok()?, inode.parse().ok()?);
-    fed_pipes().remove(&pipe)
 }
 
 /// Returns the pipes that this process or its ancestors write to, and the pipes further down the same pipelines: if
 /// another process reads one of the pipes as its stdin, the pipes that this other process writes to are included too.
-pub(super) fn fed_pipes() -> OpenPipes {
+pub(super) fn fed_pipes() -> BTreeSet<Pipe> {
     let own_process = Path::new("/proc").join(process::id().to_string());
     let ancestors = iter::successors(parent(&own_process), |process| parent(process));
 
-    let mut pipes: OpenPipes = outputs(&own_process).collect();
+    let mut pipes: BTreeSet<Pipe> = outputs(&own_process).collect();
     let mut visited_ancestors = BTreeSet::new();
     for ancestor in ancestors {
         // Process IDs can be reused during the walk, so guard against a cycle.
@@ -58,7 +43,7 @@ pub(super) fn fed_pipes() -> OpenPipes {
         if awaits_child(&ancestor) {
             pipes.extend(outputs(&ancestor));
         } else {
-            pipes.extend(with_pipe(ancestor.join("fd/1")));
+            pipes.extend(pipe_at(&ancestor.join("fd/1")));
         }
     }
 
@@ -68,11 +53,8 @@ pub(super) fn fed_pipes() -> OpenPipes {
 
 /// Follows the pipelines downstream: each of the `readers` whose stdin is one of the `pipes` passes the data on, so its
 /// outputs are added to `pipes`.
-fn add_downstream_pipes(pipes: &mut OpenPipes, mut readers: Vec<(Pipe, PathBuf)>) {
-    while let Some(index) = readers
-        .iter()
-        .position(|(stdin, _)| pipes.contains_key(stdin))
-    {
+fn add_downstream_pipes(pipes: &mut BTreeSet<Pipe>, mut readers: Vec<(Pipe, PathBuf)>) {
+    while let Some(index) = readers.iter().position(|(stdin, _)| pipes.contains(stdin)) {
         let (_stdin, process) = readers.swap_remove(index);
         pipes.extend(outputs(&process));
     }
@@ -111,7 +93,7 @@ fn pipe_at(descriptor: &Path) -> Option<Pipe> {
         return None;
     }
 
-    pipe(&fs::metadata(descriptor).ok()?)
+    Pipe::of(&fs::metadata(descriptor).ok()?)
 }
 
 /// Whether the kernel's cache shows that `descriptor` is no pipe. Asking its file server would hang if that is down.
@@ -123,17 +105,13 @@ fn is_other_file(descriptor: &Path) -> bool {
     cached.is_ok_and(|file| FileType::from_raw_mode(file.stx_mode.into()) != FileType::Fifo)
 }
 
-fn with_pipe(descriptor: PathBuf) -> Option<(Pipe, PathBuf)> {
-    Some((pipe_at(&descriptor)?, descriptor))
-}
-
 /// Returns the pipes that `process` has open for writing, as shown by the mode of each descriptor's link.
-fn outputs(process: &Path) -> impl Iterator<Item = (Pipe, PathBuf)> + use<> {
+fn outputs(process: &Path) -> impl Iterator<Item = Pipe> + use<> {
     let links = fs::read_dir(process.join("fd"))
         .into_iter()
         .flatten()
         .flatten();
     links
         .filter(|link| link.metadata().is_ok_and(|link| link.mode() & 0o200 != 0))
-        .filter_map(|link| with_pipe(link.path()))
+        .filter_map(|link| pipe_at(&link.path()))
 }
