@@ -1,10 +1,13 @@
-//! Reads the host's CPUs, load, memory and boot ID.
+//! Reads the host's CPUs, load, memory, processes and boot ID.
 //!
 //! Cgroup limits are applied, so a container sees only the resources that it was given. The load
 //! average is that of the whole machine, because Linux keeps no load average per cgroup. The parameter
 //! `root` is the root of the file system, which tests replace with their own directory.
 
 use crate::fault::{Fault, Kind};
+use procfs_core::FromRead as _;
+use procfs_core::process::Stat;
+use rustix::process::Pid;
 use std::path::Path;
 
 /// Returns how many CPUs this process may use, given its affinity and cgroup quota.
@@ -16,6 +19,11 @@ pub fn cpus() -> usize {
 pub fn boot_id() -> Option<String> {
     let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     Some(id.trim().to_owned())
+}
+
+/// Returns what `/proc` says about `process`, or `None` if the process is gone or the system has no `/proc`.
+pub fn process_stat(process: Pid) -> Option<Stat> {
+    Stat::from_file(format!("/proc/{process}/stat")).ok()
 }
 
 /// Returns the load average of the last minute.

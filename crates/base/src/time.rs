@@ -1,7 +1,5 @@
 //! Duration parsing and formatting, and exponential backoff.
 
-use std::collections::hash_map::RandomState;
-use std::hash::BuildHasher;
 use std::ops::RangeInclusive;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -113,14 +111,7 @@ impl Default for Backoff {
 
 /// Returns a random 50 to 100 % of `delay`, so that clients do not all reconnect at once.
 pub fn jittered(delay: Duration) -> Duration {
-    delay.mul_f64(0.5 + random_fraction() / 2.0)
-}
-
-/// Returns a number in 0..1 that differs between processes and calls. The standard library seeds each
-/// `RandomState` from the system's randomness, which is good enough for jitter.
-fn random_fraction() -> f64 {
-    let bits = RandomState::new().hash_one(0_u8);
-    (bits >> 11) as f64 / (1_u64 << 53) as f64
+    delay.mul_f64(0.5 + fastrand::f64() / 2.0)
 }
 
 /// Returns the milliseconds since 1970.
@@ -186,7 +177,8 @@ mod tests {
 
     #[test]
     fn jitter_varies() {
-        let first = random_fraction();
-        assert!((0..100).any(|_| (random_fraction() - first).abs() > 0.01));
+        let delay = Duration::from_secs(1);
+        let first = jittered(delay);
+        assert!((0..100).any(|_| jittered(delay).abs_diff(first) > delay / 100));
     }
 }

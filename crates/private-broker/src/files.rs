@@ -3,6 +3,8 @@
 
 use crate::damage::{Unusable, with_remedy};
 use crate::names::{DATA_DIRECTORY, NODE_NAME};
+use procfs_core::FromRead as _;
+use procfs_core::process::{LimitValue, Limits};
 use rustix::process::{Resource, getrlimit};
 use std::fs;
 use std::path::Path;
@@ -76,12 +78,13 @@ impl OpenFiles {
         }
         let process = Path::new("/proc").join(id.trim());
 
-        let limits = fs::read_to_string(process.join("limits")).ok()?;
-        let mut lines = limits.lines();
-        let limit = lines.find_map(|line| line.strip_prefix("Max open files"))?;
+        let limits = Limits::from_file(process.join("limits")).ok()?;
+        let LimitValue::Value(limit) = limits.max_open_files.soft_limit else {
+            return None;
+        };
         Some(Self {
             open: fs::read_dir(process.join("fd")).ok()?.count() as u64,
-            limit: limit.split_whitespace().next()?.parse().ok()?,
+            limit,
         })
     }
 

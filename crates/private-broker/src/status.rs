@@ -5,9 +5,9 @@ use crate::flags::Flag;
 use crate::machine::Location;
 use crate::state::{cannot_use, load};
 use serde_json::json;
-use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use wq_base::disk::entries_below;
 use wq_base::output::Report;
 use wq_base::private_broker::is_running;
 use wq_base::{ExitCode, Fault, escape};
@@ -61,10 +61,9 @@ pub(super) fn run(report: &mut Report) -> Result<ExitCode, Fault> {
 /// Returns the disk space that the files below `directory` take, in bytes. Files that vanish during the scan count as
 /// empty.
 fn disk_usage(directory: &Path) -> u64 {
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let sizes = entries.map(|entry| match entry.metadata() {
-        Ok(metadata) if metadata.is_dir() => disk_usage(&entry.path()),
-        metadata => metadata.map_or(0, |metadata| metadata.blocks() * 512),
-    });
-    sizes.sum()
+    entries_below(directory)
+        .filter_map(|entry| entry.path().symlink_metadata().ok())
+        .filter(|metadata| !metadata.is_dir())
+        .map(|metadata| metadata.blocks() * 512)
+        .sum()
 }

@@ -19,9 +19,10 @@ use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::process::Stdio;
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{fs, thread};
 use wq_base::helper::Role;
+use wq_base::system::process_stat;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -145,8 +146,8 @@ pub fn keep_connections() {
 /// Whether `process` exists and is not a zombie. Zombies must be excluded because an orphan that has exited stays a
 /// zombie for ever in a container whose init process does not reap children.
 fn is_alive(process: Pid) -> bool {
-    let stat = fs::read_to_string(format!("/proc/{}/stat", process.as_raw_nonzero()));
-    test_kill_process(process).is_ok() && !stat.is_ok_and(|stat| stat.contains(") Z "))
+    let is_zombie = process_stat(process).is_some_and(|stat| stat.state == 'Z');
+    test_kill_process(process).is_ok() && !is_zombie
 }
 
 /// Receives the parent process's next message from stdin. Returns `None` once the parent is gone.

@@ -251,28 +251,6 @@ impl Admin {
         channel.close().unwrap();
     }
 
-    /// Passes the body of each message in `stream` to `is_last`, and waits for more until that returns `true`.
-    pub fn read_stream_until(&self, stream: &str, mut is_last: impl FnMut(&[u8]) -> bool) {
-        let offset = AmqpValue::LongString("first".to_owned());
-        let options = ConsumerOptions {
-            arguments: FieldTable::from([("x-stream-offset".to_owned(), offset)]),
-            ..ConsumerOptions::default()
-        };
-        let channel = self.channel();
-        channel.qos(0, 100, false).unwrap();
-        let consumer = channel.basic_consume(stream, options).unwrap();
-
-        let deadline = Instant::now() + super::DEADLINE;
-        loop {
-            match consumer.receiver().recv_deadline(deadline) {
-                Ok(ConsumerMessage::Delivery(message)) if is_last(&message.body) => break,
-                Ok(ConsumerMessage::Delivery(message)) => consumer.ack(message).unwrap(),
-                other => panic!("no further message in {stream}: {other:?}"),
-            }
-        }
-        cancel(&consumer);
-    }
-
     /// Consumes all messages and returns their bodies.
     pub fn bodies(&self) -> Vec<Vec<u8>> {
         let got = std::iter::from_fn(|| self.get());
@@ -337,13 +315,6 @@ impl Drop for Admin {
             let _ = channel.exchange_delete(format!("{}.control", self.queue), false);
         }
     }
-}
-
-/// Cancels `consumer`, and waits for its end. Merely dropping it races with amiquip's I/O thread, which then ends the
-/// connection.
-fn cancel(consumer: &Consumer<'_>) {
-    consumer.cancel().unwrap();
-    while consumer.receiver().recv_timeout(super::DEADLINE).is_ok() {}
 }
 
 /// The headers that are strings.

@@ -14,6 +14,7 @@ pub use sync::{note_if_slow, sync};
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{self, Path, PathBuf};
+use walkdir::WalkDir;
 
 /// Returns the bytes that are available to this user on the disk of `directory`. The directory need not exist yet.
 pub fn free_bytes(directory: &Path) -> Option<u64> {
@@ -35,6 +36,13 @@ fn nearest_directory(path: &Path) -> PathBuf {
     let path = path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let directory = path.ancestors().find(|ancestor| ancestor.is_dir());
     directory.unwrap_or(&path).to_owned()
+}
+
+/// Lists all that can be read below `root`. Links below it are not followed.
+pub fn entries_below(root: &Path) -> impl Iterator<Item = walkdir::DirEntry> + use<> {
+    // A worker reserves only a few file descriptors for each slot.
+    let walk = WalkDir::new(root).min_depth(1).max_open(1);
+    walk.into_iter().flatten()
 }
 
 /// Returns where the disk of `path` is mounted, which is how `df` names that disk.

@@ -1,10 +1,12 @@
 //! Finds the pipes that this process keeps open. On a system without `/proc`, nothing is found.
 
+use rustix::process::{Pid, getpid, getppid};
 use std::collections::BTreeSet;
 use std::fs::{self, Metadata};
+use std::iter;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::{iter, process};
+use wq_base::system::process_stat;
 
 /// The identity of a pipe on this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,10 +28,9 @@ impl Pipe {
 /// Returns the pipes that this process or its ancestors write to, and the pipes further down the same pipelines: if
 /// another process reads one of the pipes as its stdin, the pipes that this other process writes to are included too.
 pub(super) fn fed_pipes() -> BTreeSet<Pipe> {
-    let own_process = Path::new("/proc").join(process::id().to_string());
-    let ancestors = iter::successors(parent(&own_process), |process| parent(process));
+    let ancestors = iter::successors(getppid(), |process| parent(*process)).map(directory);
 
-    let mut pipes: BTreeSet<Pipe> = outputs(&own_process).collect();
+    let mut pipes: BTreeSet<Pipe> = outputs(&directory(getpid())).collect();
     let mut visited_ancestors = BTreeSet::new();
     for ancestor in ancestors {
         // Process IDs can be reused during the walk, so guard against a cycle.
@@ -70,11 +71,12 @@ fn pipe_readers(excluded: &BTreeSet<PathBuf>) -> Vec<(Pipe, PathBuf)> {
         .collect()
 }
 
-fn parent(process: &Path) -> Option<PathBuf> {
-    let status = fs::read(process.join("status")).ok()?;
-    let status = String::from_utf8_lossy(&status);
-    let id = status.lines().find_map(|line| line.strip_prefix("PPid:"))?;
-    Some(Path::new("/proc").join(id.trim()))
+fn parent(process: Pid) -> Option<Pid> {
+    Pid::from_raw(process_stat(process)?.ppid)
+}
+
+fn directory(process: Pid) -> PathBuf {
+    Path::new("/proc").join(process.to_string())
 }
 
 /// Whether `process` will keep all its pipes open until its child exits. This holds for a single-threaded process that

@@ -3,11 +3,11 @@
 //! No system call signals a session, and programs such as `timeout` move their children into another process group. So
 //! the members are looked up in `/proc`. Without `/proc`, only the process group of the session's leader is reached.
 
-use memchr::memmem;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
+use wq_base::system::process_stat;
 
 /// The maximum number of scans for a command's process groups when sending KILL or STOP. Each further scan catches the
 /// groups that were created during the previous scan.
@@ -76,8 +76,7 @@ fn is_worker_run(pid: Pid) -> bool {
 
 /// Whether the process exists, and has neither stopped nor exited.
 fn is_running(pid: Pid) -> bool {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat"));
-    stat.is_ok_and(|stat| !stat.contains(") T ") && !stat.contains(") Z "))
+    process_stat(pid).is_some_and(|stat| !matches!(stat.state, 'T' | 'Z'))
 }
 
 /// Returns the processes in the sessions of `leaders`.
@@ -87,10 +86,9 @@ pub(crate) fn members(leaders: &HashSet<Pid>) -> impl Iterator<Item = Pid> {
 
 /// Whether the session of `leader` has a process that has not exited.
 pub(crate) fn has_live_members(leader: Pid) -> bool {
-    members(&[leader].into()).any(|pid| {
-        let stat = fs::read(format!("/proc/{pid}/stat"));
-        stat.is_ok_and(|stat| memmem::find(&stat, b") Z ").is_none())
-    })
+    members(&[leader].into())
+        .filter_map(process_stat)
+        .any(|stat| stat.state != 'Z')
 }
 
 /// Finds a process whose stderr is the pipe with this `inode`, and returns the leader of its session.

@@ -12,9 +12,10 @@ use rustix::process::{Pid, Signal};
 use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{fs, thread};
 use wq_base::signal_flag;
+use wq_base::system::process_stat;
 
 /// The maximum delay that is assumed between two processes receiving a stop signal that was sent to all processes.
 pub(crate) const STOP_SIGNAL_LAG: Duration = Duration::from_millis(200);
@@ -166,8 +167,6 @@ impl TermHandlerWatch {
 
 /// Whether `process` has a handler for TERM. Always false on systems other than Linux, which do not show that.
 fn handles_term(process: Pid) -> bool {
-    let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
-    let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
-    let caught = caught.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok());
-    caught.is_some_and(|mask| mask & (1 << (Signal::TERM.as_raw() - 1)) != 0)
+    let term = 1 << (Signal::TERM.as_raw() - 1);
+    process_stat(process).is_some_and(|stat| stat.sigcatch & term != 0)
 }

@@ -1,9 +1,10 @@
 //! What a directory holds at one moment.
 
 use std::collections::BTreeMap;
-use std::fs::{self, Metadata};
+use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use wq_base::disk::entries_below;
 
 /// The entries below a directory, by their relative paths. A directory sorts before its entries.
 #[derive(Default)]
@@ -21,24 +22,11 @@ pub(super) struct Changes {
 impl Contents {
     /// Lists all that can be read below `root`. Links are not followed.
     pub(super) fn of(root: &Path) -> Self {
-        let mut entries = BTreeMap::new();
-        let mut pending = vec![PathBuf::new()];
-
-        while let Some(directory) = pending.pop() {
-            let listing = fs::read_dir(root.join(&directory));
-            for entry in listing.into_iter().flatten().flatten() {
-                let Ok(metadata) = entry.metadata() else {
-                    continue;
-                };
-
-                let path = directory.join(entry.file_name());
-                if metadata.is_dir() {
-                    pending.push(path.clone());
-                }
-                entries.insert(path, metadata);
-            }
-        }
-        Self(entries)
+        let entries = entries_below(root).filter_map(|entry| {
+            let metadata = entry.path().symlink_metadata().ok()?;
+            Some((entry.relative_path().to_owned(), metadata))
+        });
+        Self(entries.collect())
     }
 
     /// Returns how these contents differ from the `earlier` ones taken together.

@@ -1,10 +1,12 @@
 //! Finds the parts of a file that hold data, so that its holes stay holes.
 
-use std::fs::{self, File, Metadata};
+use std::fs::{File, Metadata};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::iter;
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use wq_base::disk::entries_below;
 
 /// The size of the blocks in which `stat` counts.
 const BLOCK_SIZE: u64 = 512;
@@ -59,19 +61,12 @@ pub(crate) fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
 
 /// Returns how many bytes of data the file at `path` has, or all files below it. Only links to files are followed.
 pub(crate) fn size_of_tree(root: &Path) -> u64 {
-    let mut size = 0_u64;
-    let mut pending = vec![root.to_owned()];
-    while let Some(path) = pending.pop() {
-        match path.metadata() {
-            Ok(file) if file.is_file() => size = size.saturating_add(size_of_file(&path, &file)),
-            Ok(_) if path == root || !path.is_symlink() => {
-                let entries = fs::read_dir(&path).into_iter().flatten().flatten();
-                pending.extend(entries.map(|entry| entry.path()));
-            }
-            _ => {}
-        }
-    }
-    size
+    let below = entries_below(root).map(|entry| entry.into_path());
+    let sizes = iter::once(root.to_owned()).chain(below).filter_map(|path| {
+        let file = path.metadata().ok().filter(Metadata::is_file)?;
+        Some(size_of_file(&path, &file))
+    });
+    sizes.fold(0, u64::saturating_add)
 }
 
 fn size_of_file(path: &Path, metadata: &Metadata) -> u64 {
