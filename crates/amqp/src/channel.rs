@@ -4,7 +4,7 @@ use crate::delivery::{Ack, AckMode, AckToken, Delivery, coalesce_acks};
 use crate::errors::explain;
 use crate::kill_switch::{Guard, KillSwitch};
 use crate::name::check_name;
-use crate::{BACKGROUND_RPC_TIMEOUT, CLOSE_TIMEOUT, Properties, RPC_TIMEOUT, origin};
+use crate::{BACKGROUND_RPC_TIMEOUT, CLOSE_TIMEOUT, Properties, RPC_TIMEOUT};
 use amiquip::Publish;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -38,7 +38,6 @@ pub struct Channel {
     pub(super) is_background: bool,
     /// Whether dropping the channel returns before the broker has closed it.
     pub(super) closes_in_background: bool,
-    records_origins: bool,
 }
 
 impl Channel {
@@ -52,13 +51,7 @@ impl Channel {
             ack_mode: Cell::new(AckMode::Manual),
             is_background: false,
             closes_in_background: false,
-            records_origins: false,
         }
-    }
-
-    /// Makes the channel record the [`origin::Origin`] of each delivery in its headers.
-    pub fn record_origins(&mut self) {
-        self.records_origins = true;
     }
 
     /// Marks the channel as used for background work, so that its requests get a long timeout and ignore the user's
@@ -87,17 +80,12 @@ impl Channel {
     /// Converts amiquip's delivery to this crate's type. With manual acknowledgement, the channel also remembers the
     /// delivery until it is acknowledged or requeued.
     pub(super) fn track_delivery(&self, mut delivery: amiquip::Delivery) -> Delivery {
-        let mut properties = Properties::new(std::mem::take(&mut delivery.properties));
-        if self.records_origins {
-            properties =
-                origin::record_delivery(properties, &delivery.exchange, &delivery.routing_key);
-        }
-
         let tag = delivery.delivery_tag();
         let received = Delivery {
             body: std::mem::take(&mut delivery.body),
-            properties,
+            properties: Properties::new(std::mem::take(&mut delivery.properties)),
             exchange: std::mem::take(&mut delivery.exchange),
+            routing_key: std::mem::take(&mut delivery.routing_key),
             redelivered: delivery.redelivered,
             token: AckToken {
                 channel: self.epoch,

@@ -3,7 +3,7 @@
 //!
 //! A copy of a message goes straight to its queue, so only headers can carry the original exchange and key.
 
-use crate::Properties;
+use crate::{Delivery, Properties};
 use amiquip::{AmqpValue, FieldTable};
 
 const EXCHANGE: &str = "task-exchange";
@@ -46,23 +46,19 @@ impl Origin {
     }
 }
 
-/// Records in `properties` that their message was delivered through `exchange` with `routing_key`.
-pub(crate) fn record_delivery(
-    properties: Properties,
-    exchange: &str,
-    routing_key: &str,
-) -> Properties {
-    let Some(origin) = Origin::new(exchange, routing_key) else {
-        return properties;
+/// Records the origin of `delivery` in its headers.
+pub fn record_delivery(mut delivery: Delivery) -> Delivery {
+    let Some(origin) = Origin::new(&delivery.exchange, &delivery.routing_key) else {
+        return delivery;
     };
 
     // When the broker dead-letters one of our copies, the delivery has only the key of that copy.
-    let is_dead_lettered_copy =
-        Origin::of(&properties).is_some() && !deaths(&properties).is_empty();
-    if is_dead_lettered_copy {
-        return properties;
+    let properties = &delivery.properties;
+    let is_dead_lettered_copy = Origin::of(properties).is_some() && !deaths(properties).is_empty();
+    if !is_dead_lettered_copy {
+        delivery.properties = origin.record_in(delivery.properties);
     }
-    origin.record_in(properties)
+    delivery
 }
 
 /// The broker's record that it has dead-lettered a message.

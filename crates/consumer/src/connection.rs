@@ -69,8 +69,7 @@ impl<'a> QueueConnection<'a> {
 
     /// Opens a channel and declares the queue.
     pub(crate) fn open_channel(&mut self) -> Result<(Channel, KnownQueue), Fault> {
-        let (mut channel, known) = self.queue.as_found(self.queue_type).open(self.connection)?;
-        channel.record_origins();
+        let (channel, known) = self.queue.as_found(self.queue_type).open(self.connection)?;
         self.queue_type = known.queue_type.or(self.queue_type);
         self.is_missing = false;
         self.awaits_deliveries = self.is_quorum() && known.allows_prefetching();

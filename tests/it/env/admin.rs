@@ -2,12 +2,11 @@
 
 use super::{Broker, unique, wait_for, wait_until};
 use amiquip::{
-    AmqpProperties, AmqpValue, Channel, Confirm, Connection, Consumer, ConsumerMessage,
-    ConsumerOptions, FieldTable, Publish, QueueDeclareOptions, QueueDeleteOptions,
+    AmqpProperties, AmqpValue, Channel, Confirm, Connection, FieldTable, Publish,
+    QueueDeclareOptions, QueueDeleteOptions,
 };
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Instant;
 
 /// The kind of queue to declare before a test.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -21,6 +21,8 @@ pub struct Delivery {
     pub properties: Properties,
     /// The exchange that the message was published to; empty for the default exchange.
     pub exchange: String,
+    /// The routing key that the message was published with.
+    pub routing_key: String,
     /// Whether the message may have been delivered before.
     pub redelivered: bool,
     /// The token for acknowledging or requeueing the message.

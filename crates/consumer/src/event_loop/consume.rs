@@ -12,6 +12,7 @@ use crossbeam_channel::{RecvError, after, never, select};
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
 use wq_amqp::connector::Connecting;
+use wq_amqp::origin::record_delivery;
 use wq_amqp::{Channel, Connection, ConsumerEvent, Delivery};
 use wq_base::{Backoff, Fault, concurrently};
 use wq_observer::observe::hold_time;
@@ -319,7 +320,7 @@ impl EventLoop<'_> {
         let Delivery {
             token, redelivered, ..
         } = delivery;
-        let job = DeliveredTask::new(delivery.into(), redelivered);
+        let job = DeliveredTask::new(record_delivery(delivery).into(), redelivered);
         self.count_delivery(&job);
         self.input(Input::Delivery(job, token));
     }

@@ -45,14 +45,6 @@ impl KnownQueue {
         overflow == "reject-publish" || (overflow == "reject-publish-dlx" && !is_quorum)
     }
 
-    /// Returns the number of waiting tasks beyond which the queue drops its oldest tasks, if that is known.
-    pub fn drops_beyond(&self) -> Option<u64> {
-        if self.refuses_when_full() || self.is_cut_off {
-            return None;
-        }
-        self.limit("x-max-length")
-    }
-
     /// Returns how long a task may wait in the queue before the broker drops it.
     pub fn message_ttl(&self) -> Option<Duration> {
         self.limit("x-message-ttl").map(Duration::from_millis)

@@ -137,7 +137,7 @@ fn a_placement_tag_hides_no_limit() {
     let replies = vec![Ok(()), tag, differs("x-max-length", "5"), Ok(())];
 
     let known = request(&Destination::Work, replies).1.unwrap();
-    assert_eq!(known.drops_beyond(), Some(5));
+    assert_eq!(known.limit("x-max-length"), Some(5));
     assert!(!known.has_unknown_arguments);
 }
 
