@@ -3,10 +3,10 @@
 //!
 //! A record holds each `word` of the command and of its `options`, the names that the command takes from the `environment`, the `source` of
 //! the list, and the `place` in which the job runs. The command and the options together are the job's `work`,
-//! which decides on `retries`.
+//! which decides on `retries`. `migrate` has what differs in the records of earlier releases.
 
 pub mod environment;
-mod options;
+mod migrate;
 pub mod place;
 mod retries;
 pub mod source;
@@ -27,12 +27,6 @@ use wq_base::now_ms;
 use wq_options::name::{Name, is_internal};
 use wq_options::scope::{Scope, within};
 use wq_queue::task::Batches;
-
-/// The number of the format that this release writes. Each format adds to the one before.
-const FORMAT: u32 = 16;
-
-/// The first format whose jobs do not always retry by default.
-const FORMAT_WITHOUT_RETRIES: u32 = 16;
 
 /// The record of a job. It is stored on disk, so later releases must still be able to read it. It holds no URL, no
 /// input and no value of an environment variable.
@@ -55,7 +49,7 @@ pub struct Record {
     pub places: Places,
     pub command: Vec<Word>,
     /// The worker's options.
-    #[serde(deserialize_with = "options::deserialize")]
+    #[serde(deserialize_with = "migrate::read_options")]
     pub options: Vec<Word>,
     pub keep_order: bool,
     /// The absolute path of `--joblog`.
@@ -151,11 +145,6 @@ impl Record {
         self.joblog.as_ref().map(Word::to_path)
     }
 
-    pub fn place(&self) -> Place {
-        let place = self.places.directory.clone();
-        place.unwrap_or_else(|| Place::without_identity(&self.directory()))
-    }
-
     /// Returns the directory of the job's files, if `--workdir` names one.
     pub fn workdir(&self) -> Option<PathBuf> {
         self.work().workdir().map(PathBuf::from)
@@ -164,11 +153,6 @@ impl Record {
     /// Returns the template of `--output`, if the job has that option.
     pub fn output(&self) -> Option<OsString> {
         Name::Output.value(&self.work().options).map(OsString::from)
-    }
-
-    pub fn workdir_place(&self) -> Option<Place> {
-        let place = self.places.workdir.clone();
-        place.or_else(|| Some(Place::without_identity(&self.workdir()?)))
     }
 
     /// Returns the directory in which the commands run: `--workdir`, or else the job's working directory.
@@ -220,7 +204,7 @@ impl Record {
         Work {
             command: self.command.iter().map(Word::to_os_string).collect(),
             options: self.options.iter().map(Word::to_option).collect(),
-            keeps_retries: self.format_number < FORMAT_WITHOUT_RETRIES,
+            keeps_retries: self.keeps_retries(),
         }
     }
 
@@ -305,7 +289,7 @@ impl Record {
 
     pub fn set_work(&mut self, work: Work) {
         if !work.keeps_retries {
-            self.format_number = FORMAT;
+            self.format_number = migrate::FORMAT;
         }
 
         self.command = work.command.into_iter().map(Word::from).collect();

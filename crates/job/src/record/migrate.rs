@@ -1,0 +1,67 @@
+//! Gives the records of earlier formats their meaning. A stored record is never rewritten for this.
+//!
+//! Records have a number since format 16. Older ones read as 0, and show their format by the fields that they lack.
+//!
+//! | format | release | what differs |
+//! | --- | --- | --- |
+//! | up to 7 | 0.4.0 | A job that has succeeded keeps no outcomes. |
+//! | up to 9 | 0.6.0 | A record has neither `places` nor `successes`. |
+//! | 12 to 15 | 0.9.0 to 1.2.0 | The options have a word that makes older releases refuse the job. |
+//! | up to 15 | 1.2.0 | A job retries by default. |
+
+use super::Record;
+use super::place::Place;
+use super::word::Word;
+use serde::{Deserialize as _, Deserializer};
+use wq_ledger::Totals;
+
+/// The number of the format that this release writes. Each format adds to the one before.
+pub(super) const FORMAT: u32 = 16;
+
+/// The first format whose jobs do not always retry by default.
+const FORMAT_WITHOUT_RETRIES: u32 = 16;
+
+/// The word in the options of formats 12 to 15.
+const REFUSAL_WORD: &str = "--stdin=this-job-needs-worker-0.9.0";
+
+pub(super) fn read_options<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<Word>, D::Error> {
+    let mut options = Vec::<Word>::deserialize(deserializer)?;
+    options.retain(|word| word.to_os_string() != REFUSAL_WORD);
+    Ok(options)
+}
+
+impl Record {
+    pub(super) fn keeps_retries(&self) -> bool {
+        self.format_number < FORMAT_WITHOUT_RETRIES
+    }
+
+    /// Returns the job's working directory. Without a stored place, its links are resolved at each call.
+    pub fn place(&self) -> Place {
+        let place = self.places.directory.clone();
+        place.unwrap_or_else(|| Place::without_identity(&self.directory()))
+    }
+
+    /// Like [`Self::place`], for `--workdir`.
+    pub fn workdir_place(&self) -> Option<Place> {
+        let place = self.places.workdir.clone();
+        place.or_else(|| Some(Place::without_identity(&self.workdir()?)))
+    }
+
+    /// Returns how many successes a ledger with these `totals` should have. Without a stored number, a job that has
+    /// succeeded should have one for every input of its list.
+    pub(crate) fn expected_successes(&self, totals: Totals) -> u64 {
+        let listed = self.sent.filter(|_| self.has_succeeded()).unwrap_or(0);
+        self.successes
+            .unwrap_or(listed.saturating_sub(totals.inputs.unlisted))
+    }
+
+    /// Returns how many inputs are done. If the job has succeeded and may have kept no outcomes, those are all of them.
+    pub(crate) fn done_inputs(&self, totals: Totals) -> u64 {
+        match self.sent {
+            Some(sent) if self.has_succeeded() && self.source.is_none() => sent,
+            _ => totals.inputs.done,
+        }
+    }
+}
