@@ -35,8 +35,8 @@ mod cli;
 /// The manual's links, recipes and lessons.
 mod manual;
 
-/// Output and environment that scripts written for earlier releases rely on.
-mod compatibility;
+/// The output and environment that scripts rely on.
+mod interface;
 
 /// Data stored by earlier releases.
 mod stored;

@@ -1,7 +1,8 @@
 //! Delay queues are found without the workers' options.
 
 use super::{new_queue, run, send, start, status_when};
-use crate::env;
+use crate::env::{self, Shell, replay};
+use amiquip::Connection;
 
 #[test]
 #[ignore = "slow"]
@@ -85,4 +86,44 @@ fn deleting_the_index_causes_a_warning_only_if_that_hides_tasks() {
         warnings_under_limit(3, [unusual, "worker pause"]),
         [false, true]
     );
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_delay_gets_the_last_queue_beside_a_paused_worker_with_few_permissions() {
+    let broker = env::shared();
+    let name = env::unique("tight");
+    let script = format!(
+        r#"N = <<"{name}">>, Users = rabbit_auth_backend_internal, All = <<".*">>,
+           Queues = <<"^q([.](dead|delay[.][0-9]+|cancelled))?$">>,
+           rabbit_vhost:add(N, N), Users:add_user(N, N, N),
+           Users:set_permissions(<<"guest">>, N, All, All, All, N),
+           Users:set_permissions(N, N, Queues, <<"^amq[.]default$">>, Queues, N),
+           ok = rabbit_vhost_limit:parse_set(N, <<"{{\"max-queues\":3}}">>, N)."#
+    );
+    broker.ctl(&["eval", &script]);
+    let url = |login: &str| broker.url_with(login, &format!("/{name}"));
+    let (guest, restricted) = (url("guest:guest"), url(&format!("{name}:{name}")));
+    let mut shell = Shell::new();
+    shell.run(&format!("export TASK_QUEUE=q AMQP_URL={restricted}"));
+    let paused = format!(
+        "\
+$ new_task a && worker pause --url {guest}
+$ worker --log-format json -- true > log 2>&1 &
+$ until grep -qs '\"paused\"' log; do sleep 0.05; done"
+    );
+    replay(&mut shell, &paused);
+    env::wait_for("the worker to take the last queue", || {
+        let mut connection = Connection::insecure_open(&guest).unwrap();
+        let channel = connection.open_channel(None).unwrap();
+        channel.queue_declare_passive("q.delay.0").ok().map(drop)
+    });
+    let sent = shell.run("new_task --delay 1m b");
+    assert_eq!(sent.code, 0, "{sent:#?}");
+    assert!(sent.stderr.contains("may overlook a paused"), "{sent:#?}");
+    drop(shell);
+    let script = format!(
+        r#"N = <<"{name}">>, rabbit_vhost:delete(N, N), rabbit_auth_backend_internal:delete_user(N, N)."#
+    );
+    broker.ctl(&["eval", &script]);
 }

@@ -4,7 +4,7 @@ use super::{new_queue, run, send};
 use crate::env::indexes::{
     INDEX, append_as_a530c8f, create_expiring, has_index, name, wait_for_expiry,
 };
-use crate::env::{self, Admin};
+use crate::env::{self, Admin, Shell, replay};
 use amiquip::{AmqpValue, FieldTable};
 
 /// Deletes the queue, which must include the results `r`.
@@ -91,4 +91,26 @@ fn a_foreign_queue_with_the_name_of_the_index_is_left_alone() {
     run(&admin, "--exit-when-empty -- true").expect(0);
     send(&admin, "--collect r");
     assert_eq!(admin.ready_in(&queue), 1);
+}
+
+/// Deletes the queue, and uses the name `night` for another job.
+const NEXT_JOB: &str = "\
+$ worker delete --yes
+Deleted queue task_queue.results.night (…)
+$ new_task --results night fresh
+$ worker --exit-when-empty -- echo {}
+$ new_task --collect night | paste -s
+fresh";
+
+#[test]
+#[ignore = "real time"]
+fn delete_removes_results_that_have_outlived_earlier_ones() {
+    let mut shell = Shell::new();
+    let job = "\
+$ new_task --results probe --results-expire 5s x
+$ new_task --results night stale
+$ worker --exit-when-empty -- echo {}";
+    replay(&mut shell, job);
+    wait_for_expiry(shell.admin(), &[".results.probe"]);
+    replay(&mut shell, NEXT_JOB);
 }

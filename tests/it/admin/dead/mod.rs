@@ -3,6 +3,9 @@
 /// Listing, replaying and dropping dead letters.
 mod actions;
 
+/// Letters from a worker whose clock is wrong.
+mod clocks;
+
 /// Several commands at the same letters.
 mod concurrency;
 

@@ -1,12 +1,5 @@
-//! What scripts written for a released version rely on: stdout, exit codes, JSON events, metrics, and the
-//! arguments, stdin and environment of commands.
-//!
-//! The transcripts were recorded with release f87a397, and hold for a530c8f; `jobs.txt` is from 885bc159 (0.7.0). Add to
-//! them, but change a recorded line only for a breaking change that the changelog names.
-//! `SHELL_BIN_DIR=DIR cargo test --test it -- --include-ignored compatibility::` replays them with the binaries in DIR.
-
-/// Scripts that worked with release a530c8f, and need more than a transcript.
-mod scripts;
+//! The interface that scripts rely on: stdout, exit codes, JSON events, metrics, and the arguments, stdin and environment
+//! of commands. A line of these transcripts changes only together with the manual and the changelog.
 
 use crate::env::{Shell, replay};
 
