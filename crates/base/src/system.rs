@@ -97,7 +97,7 @@ fn machine_memory(root: &Path) -> Result<Memory, Fault> {
 }
 
 /// Returns how many bytes the kernel has yet to write, to all disks together. Returns 0 if that is unknown.
-pub fn unsynced_bytes(root: &Path) -> u64 {
+pub(crate) fn unsynced_bytes(root: &Path) -> u64 {
     let text = std::fs::read_to_string(root.join("proc/meminfo")).unwrap_or_default();
     let kib = |name| field(&text, name).unwrap_or(0);
 

@@ -49,7 +49,7 @@ fn push_escaped(out: &mut String, c: char) {
 }
 
 /// Whether a terminal would interpret `c` instead of displaying it.
-pub fn is_terminal_control(c: char) -> bool {
+pub(crate) fn is_terminal_control(c: char) -> bool {
     c.is_control() || is_layout_control(c)
 }
 

@@ -21,7 +21,7 @@ pub use tagged::Tagger;
 pub use totals::Totals;
 pub use wrap::between_words;
 
-use crate::is_terminal_control;
+use crate::text::is_terminal_control;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
@@ -29,7 +29,7 @@ use std::fmt::Write as _;
 
 /// Serializes `value` as one line. Every terminal control character is written as `\uNNNN`, even if
 /// JSON does not require it, so the line is safe to display and still parses to the same value.
-pub fn to_line(value: &Value) -> String {
+pub(crate) fn to_line(value: &Value) -> String {
     // In serialized JSON, control characters occur only inside strings, so replacing them with `\uNNNN` keeps the
     // value.
     let text = value.to_string();

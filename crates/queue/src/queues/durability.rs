@@ -21,7 +21,7 @@ const FIRST_WITHOUT_MNESIA: BrokerVersion = (4, 3);
 const FLUSH_INTERVAL: Duration = Duration::from_millis(2500);
 
 /// Whether a killed broker of this `version` may lose a newly declared queue.
-pub fn may_lose_new_queue(version: BrokerVersion) -> bool {
+pub(crate) fn may_lose_new_queue(version: BrokerVersion) -> bool {
     version < FIRST_WITHOUT_MNESIA
 }
 
@@ -33,7 +33,7 @@ pub fn may_lose_new_queue(version: BrokerVersion) -> bool {
 /// function forces a flush by declaring and deleting an exchange. If the user may not do that, it sleeps instead.
 ///
 /// Fails only if the connection is lost.
-pub fn make_durable(channel: Channel, queue: &str) -> Result<Option<Channel>, Fault> {
+pub(crate) fn make_durable(channel: Channel, queue: &str) -> Result<Option<Channel>, Fault> {
     let exchange = Auxiliary::SyncExchange.name(queue);
     if exchange.len() > SHORT_STRING_MAX {
         thread::sleep(FLUSH_INTERVAL);

@@ -26,7 +26,8 @@ pub use auxiliary::{Auxiliary, Lifetime, ObjectType, Permission, RATE_TOKENS};
 pub use bounds::{Bounds, Overflow};
 pub use cancelled::{Cancellation, Cancelled};
 pub use destination::Destination;
-pub use durability::{NEW_QUEUE_SYNC_TIME, make_durable, may_lose_new_queue};
+pub use durability::NEW_QUEUE_SYNC_TIME;
+pub(crate) use durability::{make_durable, may_lose_new_queue};
 pub use effects::{END_OF_WAIT, describe_wait_for_owner};
 pub use index::{GUESSED_DELAYS, Index, IndexWriter, OptionalQueue};
 pub use lock::lock;
@@ -38,6 +39,6 @@ pub use request::{
     inspect_briefly,
 };
 pub use results::{ReplyPolicy, ResultsName, ResultsQueue, consumer_timeout, is_timeout_refused};
-pub use stream::{declare_stream, declare_stream_nowait};
+pub(crate) use stream::{declare_stream, declare_stream_nowait};
 pub use version::version_warning;
 pub use work_queue::{Declare, KnownQueue, WorkQueue, priority_note};

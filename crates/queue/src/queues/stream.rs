@@ -11,7 +11,7 @@ use wq_base::{Fault, Kind, escape};
 ///
 /// # Errors
 /// [`Kind::Config`] if the stream is missing on Amazon MQ, which does not refuse it by itself.
-pub fn declare_stream(
+pub(crate) fn declare_stream(
     connection: &mut Connection,
     stream: Auxiliary<'_>,
     work: &QueueName,
@@ -23,7 +23,7 @@ pub fn declare_stream(
 
 /// Declares a stream like [`declare_stream`], but does not wait for the reply. If the broker refuses,
 /// the next operation on the connection fails.
-pub fn declare_stream_nowait(
+pub(crate) fn declare_stream_nowait(
     connection: &mut Connection,
     stream: Auxiliary<'_>,
     work: &QueueName,

@@ -9,7 +9,7 @@ pub const ATTEMPTS: &str = "task-attempts";
 /// The header that counts how often the task was redelivered since its last finished attempt.
 pub const REDELIVERIES: &str = "task-redeliveries";
 /// The header that lists the workers and hosts on which the task has failed, separated by spaces.
-pub const FAILED_ON: &str = "task-failed-on";
+pub(crate) const FAILED_ON: &str = "task-failed-on";
 /// The header that counts how often a worker has passed up the task's final retry, so that a worker on which the task
 /// has not failed yet can run it.
 pub const DEFERRALS: &str = "task-deferrals";
@@ -19,7 +19,7 @@ pub const DEFERRED_AT: &str = "task-deferred-at";
 /// The header that counts how often the task was sent again from the dead-letter queue.
 pub const REPLAYS: &str = "task-replays";
 /// The header with the time at which the task was last sent again from the dead-letter queue, in seconds since 1970.
-pub const REPLAYED_AT: &str = "task-replayed-at";
+pub(crate) const REPLAYED_AT: &str = "task-replayed-at";
 /// The header that says why the task failed.
 pub const ERROR: &str = "task-error";
 /// The header with the end of what the task's last attempt wrote to stderr.
@@ -42,7 +42,7 @@ pub const LOG: &str = "task-log";
 pub const KEY: &str = "task-key";
 /// The header that marks a body as a group of items, each ending with a newline or NUL. Its value is the maximum number
 /// of items, the N of `new_task -n N`.
-pub const GROUP: &str = "task-group";
+pub(crate) const GROUP: &str = "task-group";
 /// The header that marks a task as an input of `worker run`. Its value says how the input is passed to the command:
 /// [`AS_ARGUMENT`] or [`ON_STDIN`].
 pub const RUN: &str = "task-run";
@@ -58,7 +58,7 @@ pub const QUEUE: &str = "task-queue";
 pub const DELIVERY_COUNT: &str = "x-delivery-count";
 /// The header in which a quorum queue counts all deliveries of a message. It exists since RabbitMQ 4.3, where the other
 /// counter, [`DELIVERY_COUNT`], leaves out deliveries that the consumer requeued.
-pub const ACQUIRED_COUNT: &str = "x-acquired-count";
+pub(crate) const ACQUIRED_COUNT: &str = "x-acquired-count";
 
 /// The maximum number of workers and hosts that the header [`FAILED_ON`] lists as places where a task has failed. The
 /// earliest are dropped first.

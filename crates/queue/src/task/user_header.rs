@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 /// The maximum length of an AMQP short string. amiquip does not check it, and a longer string
 /// corrupts the stream.
-pub const SHORT_STRING_MAX: usize = 255;
+pub(crate) const SHORT_STRING_MAX: usize = 255;
 
 /// A non-empty AMQP short string: 1 to 255 bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
