@@ -84,11 +84,11 @@ fn invalid_new_task_options_are_refused() {
         ),
         ("--joblog log x", "<--wait|--collect <NAME>>"),
         ("--wait -f list --resume", "--joblog <FILE>"),
-        ("--wait --joblog log --resume", "<--file <FILE>"),
+        ("--wait --joblog log --resume", "|--file <FILE>|"),
         ("--wait --joblog log --resume-failed x", "'[MESSAGE]...'"),
         ("-f - --ahead 1", "--wait"),
         ("-f - --halt soon,fail=1", "--wait"),
-        ("--wait --halt soon,fail=1", "<--file <FILE>"),
+        ("--wait --halt soon,fail=1", "|--file <FILE>|"),
         ("--wait --halt soon,fail=1 x", "'[MESSAGE]...'"),
         ("--wait -f - --halt soon", "it should look like"),
     ] {

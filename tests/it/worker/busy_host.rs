@@ -37,7 +37,7 @@ fn on_a_busy_host_tasks_are_left_to_other_workers() {
                 .remove(0);
 
             let workers = status["workers"].as_array().unwrap();
-            let are_paused = workers.iter().all(|worker| worker["state"] == "paused");
+            let are_paused = workers.iter().all(|worker| worker["state"] == "host-busy");
             (workers.len() == count && are_paused).then_some(())
         });
     };

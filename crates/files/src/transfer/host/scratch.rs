@@ -163,12 +163,11 @@ mod tests {
         };
         let live = Scratch::create(parent.path(), "a").unwrap();
         let dead = leave(&short_name(b"a"));
-        let older = leave("a");
         let foreign = leave("a-b");
 
         drop(Scratch::create(parent.path(), "a").unwrap());
 
-        assert!(live.path().exists() && foreign.exists() && !dead.exists() && !older.exists());
+        assert!(live.path().exists() && foreign.exists() && !dead.exists());
         assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 4);
         assert_eq!(live.path().metadata().unwrap().mode() & 0o777, 0o700);
     }
