@@ -14,7 +14,7 @@ use wq_observer::completion::core::{ActiveSenders, Completion, OnUnknown, Role};
 use wq_observer::completion::{Caller, await_verdict};
 use wq_observer::observe::{Count, QueueStats, Snapshot};
 use wq_queue::queues::Bounds;
-use wq_queue::sender_pipe::feeds_sender;
+use wq_queue::sender_pipe;
 
 /// How long the management API may keep failing once it is all that the verdict lacks. The broker is up then, so a longer
 /// failure is probably a mistake in the API's URL or credentials.
@@ -52,19 +52,10 @@ pub(super) fn run(
     }
 }
 
-/// Fails if this call writes to the pipe from which a sender of its queue reads. The programs of a pipeline start in any
-/// order, so this is checked again while waiting, and before the verdict is reported.
+/// The programs of a pipeline start in any order, so this is checked at the start, while waiting, and before the verdict
+/// is reported.
 fn refuse_to_feed_sender(config: &Config) -> Result<(), Fault> {
-    let queue = &config.queue.name;
-    if !feeds_sender(queue) {
-        return Ok(());
-    }
-
-    let text = format!(
-        "cannot wait inside a pipeline that feeds queue `{queue}`, because its earlier lines may be unsent; \
-         send each stage with a call of its own: stage1 | new_task -f - && worker wait && stage2 | new_task -f -"
-    );
-    Err(Fault::new(Kind::Usage, text))
+    sender_pipe::refuse_to_feed_sender(&config.queue.name, &config.connector)
 }
 
 /// Waits until the management API replies. Fails after `--retry-for`, or after [`API_TIMEOUT`] if that has no limit.

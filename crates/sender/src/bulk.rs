@@ -13,8 +13,8 @@ use crate::sent_log::SentLog;
 use crate::unsent::Unsent;
 use crate::{metrics_file, send};
 use crossbeam_channel::{Receiver, select};
-use std::os::unix::net::UnixDatagram;
 use std::time::Instant;
+use wq_amqp::connector::Connector;
 use wq_base::output::Report;
 use wq_base::{
     ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, counted, interruptible, on_signal,
@@ -62,10 +62,9 @@ fn send_list(
     let connector = make_connector(when_interrupted.clone())?;
     let Opened {
         mut parts,
-        pipe_notice: _pipe_notice,
         group_guard,
         skipped_failures,
-    } = open(config, files, &when_interrupted, report)?;
+    } = open(config, files, &connector, &when_interrupted, report)?;
 
     let outcome = send::run(&config.send, &config.results, &connector, &mut parts);
     // Make `--group` stop waiting for more lines, so that an incomplete group reaches the `--unsent` file too.
@@ -124,8 +123,6 @@ fn final_counts(parts: &Components<'_>) -> SendCounts {
 /// A bulk send that is ready to start.
 struct Opened<'a> {
     parts: Components<'a>,
-    /// Keeps a `worker wait` from feeding the list's pipe.
-    pipe_notice: Option<UnixDatagram>,
     /// Once this guard is dropped, `--group` stops waiting for more lines.
     group_guard: Option<GroupGuard>,
     /// The number of failed tasks in the job log that `--resume` does not send again.
@@ -136,16 +133,17 @@ struct Opened<'a> {
 fn open<'a>(
     config: &'a Config,
     files: &BulkConfig,
+    connector: &Connector,
     when_interrupted: &WhenInterrupted,
     report: &'a mut Report,
 ) -> Result<Opened<'a>, Fault> {
     let source = files.source.clone();
     let group = files.group;
     let empty = files.empty;
-    let list = interruptible(when_interrupted, move || {
+    let mut list = interruptible(when_interrupted, move || {
         TaskList::open(&source, group, empty)
     })?;
-    let pipe_notice = list.announce_pipe(&config.send.queue.name);
+    list.announce_pipe(&config.send.queue.name, connector);
 
     let (sent_log, sent_bodies) = match &files.skip_sent {
         Some(path) => {
@@ -188,7 +186,6 @@ fn open<'a>(
     };
     Ok(Opened {
         parts,
-        pipe_notice,
         group_guard,
         skipped_failures,
     })

@@ -123,14 +123,14 @@ impl List {
     /// Returns the number of published tasks, and an error if the list was not sent completely. After a complete list,
     /// `on_complete` is called at once, without waiting for the records of `--history` to be written.
     pub fn send(
-        self,
+        mut self,
         (queue, batch): (WorkQueue, u64),
         filter: Filter,
         connector: &Connector,
         report: &mut Report,
         on_complete: impl FnOnce() -> Result<(), Fault> + Send,
     ) -> (u64, Result<(), Fault>) {
-        let _pipe_notice = self.input.announce_pipe(&queue.name);
+        self.input.announce_pipe(&queue.name, connector);
         let send_config = self.send_config(queue.clone());
         let reporter_config = self.reporter_config(queue);
         let task_options = self.task_options(batch);

@@ -1,7 +1,7 @@
 //! Senders that stop in mid-list, and senders that `worker wait` feeds.
 
 use super::{new_queue, run, send, start};
-use crate::env::{self, Shell};
+use crate::env::{self, Proxy, Shell};
 use rustix::io::ioctl_fionread;
 use rustix::process::Signal;
 use std::io::Write as _;
@@ -51,23 +51,21 @@ fn wait_refuses_to_feed_a_sender_of_its_queue() {
     let mut shell = Shell::new();
     let script = "
         worker --quiet -- touch {} & worker=$!
-        feed() { echo $1; until [ -e $1 ]; do sleep 0.05; done; worker wait $2 >&2; echo $? > $1; }
-        feed direct | new_task --file -
-        feed recorded | new_task --history --file -
-        feed careless --ignore-unknown | new_task --file -
-        feed filtered | cat | new_task --file -
+        feed() { echo $1; until [ -e $1 ]; do sleep 0.05; done; worker wait $2 >&2; echo $? > $1; echo next; }
+        feed direct | new_task --file -; echo $? $(cat direct)
+        feed recorded | new_task --history --file -; echo $? $(cat recorded)
+        feed careless --ignore-unknown | new_task --file -; echo $? $(cat careless)
+        feed filtered | cat | new_task --file -; echo $? $(cat filtered)
         mkfifo fifo; new_task --file fifo & sender=$!
-        feed named > fifo; wait $sender
+        feed named > fifo; wait $sender; echo $? $(cat named)
         mkfifo before; ln before linked; cat < linked | new_task --file - & sender=$!
-        feed both > before; wait $sender
-        cat direct recorded careless filtered named both; kill $worker; wait; worker delete --yes >&2";
+        feed both > before; wait $sender; echo $? $(cat both)
+        worker wait --quiet; ls next; kill $worker; wait; worker delete --yes >&2";
     let output = shell.run(script);
-    assert_eq!(output.stdout, "2\n".repeat(6), "{output:?}");
-    assert!(
-        output
-            .stderr
-            .contains("stage1 | new_task -f - && worker wait")
-    );
+    assert_eq!(output.stdout, "2 2\n".repeat(6), "{output:?}");
+
+    let safe_form = "stage1 | new_task -f - && worker wait && stage2 | new_task -f -";
+    assert!(output.stderr.contains(safe_form), "{output:?}");
 }
 
 #[test]
@@ -94,6 +92,21 @@ fn wait_may_feed_a_sender_of_another_queue_and_stand_between_stages() {
         cat log; kill $worker; wait; worker delete --yes >&2; worker delete -q "$TASK_QUEUE-next" --yes >&2"#;
     let output = shell.run(script);
     assert_eq!(output.stdout, "first\nbetween\nwait 0\n", "{output:?}");
+}
+
+#[test]
+fn wait_may_feed_a_queue_of_its_name_at_another_address() {
+    let mut shell = Shell::new();
+    let other = Proxy::start(&env::shared().url);
+    let script = format!(
+        "worker --quiet --max-tasks 1 -- touch {{}} &
+        {{ echo first; until [ -e first ]; do sleep 0.05; done; worker wait --quiet; echo $? > code; }} |
+            new_task --quiet --url '{}' --file -
+        echo $? $(cat code); wait; worker delete --yes >&2",
+        other.url
+    );
+    let output = shell.run(&script);
+    assert_eq!(output.stdout, "0 0\n", "{output:?}");
 }
 
 #[test]

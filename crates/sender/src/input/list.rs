@@ -10,17 +10,17 @@ use super::record::{Chunk, EmptyRecords, Reader};
 use crate::joblog::{LoggedTasks, list_mismatch};
 use crate::sent_log::SentBodies;
 use crossbeam_channel::{Receiver, Sender, bounded};
+use wq_amqp::connector::Connector;
 use wq_base::stdio::Blocking;
 use wq_base::{Fault, Kind, escape, spawn};
 use wq_queue::queues::QueueName;
-use wq_queue::sender_pipe::{self, Pipe};
+use wq_queue::sender_pipe::{Announcement, Pipe};
 
 use std::ffi::OsString;
 use std::io::{self, Cursor, IsTerminal as _, Read};
 use std::iter;
 use std::num::NonZeroU32;
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 
 /// The maximum number of chunks of input that are read ahead of the sender. A chunk holds a few
@@ -112,6 +112,7 @@ pub(crate) struct TaskList {
     /// The input's size in bytes, or 0 if unknown.
     size: u64,
     pipe: Option<Pipe>,
+    announcement: Option<Announcement>,
     /// The number of records read so far, including those that are not sent.
     records_read: u64,
     /// A guard that lets `--group` keep waiting for more lines from a pipe while a group is incomplete. It is held
@@ -142,6 +143,7 @@ impl TaskList {
             reader: Box::new(reader.fuse()),
             size,
             pipe,
+            announcement: None,
             records_read: 0,
             group_guard: Some(guard),
         })
@@ -159,9 +161,10 @@ impl TaskList {
         self.pipe.is_some()
     }
 
-    /// If the list is a pipe, makes a `worker wait` for `queue` refuse to feed it, until the returned socket is closed.
-    pub(crate) fn announce_pipe(&self, queue: &QueueName) -> Option<UnixDatagram> {
-        sender_pipe::announce(self.pipe?, queue).ok()
+    /// If the list is a pipe, makes a `worker wait` for `queue` refuse to feed it. That ends the list with an error.
+    pub(crate) fn announce_pipe(&mut self, queue: &QueueName, connector: &Connector) {
+        let announce = |pipe| Announcement::new(pipe, queue, connector).ok();
+        self.announcement = self.pipe.and_then(announce);
     }
 
     /// Returns a guard for the caller to hold while it sends tasks. Once the guard is dropped, `--group` stops waiting
@@ -246,7 +249,14 @@ impl TaskList {
     }
 
     fn next_chunk(&mut self, selection: &mut Selection) -> io::Result<Option<Chunk>> {
-        let Some(mut chunk) = self.reader.next().transpose()? else {
+        let chunk = self.reader.next().transpose()?;
+
+        // A refusal comes before the lines of the next stage, so none of them is sent.
+        if let Some(announcement) = &self.announcement {
+            announcement.check().map_err(io::Error::other)?;
+        }
+
+        let Some(mut chunk) = chunk else {
             return Ok(None);
         };
         self.records_read += chunk.records.len() as u64 + chunk.too_large;
