@@ -15,7 +15,7 @@ fn pending_retries_are_counted_by_concurrent_readers() {
     )
     .expect(0);
     send(&admin, "--delay 888s c");
-    let readers: Vec<_> = (0..4).map(|_| start(&admin, "--status")).collect();
+    let readers: Vec<_> = (0..4).map(|_| start(&admin, "status")).collect();
     for reader in readers {
         let line = reader.ended().expect(0).stdout;
         assert!(line.contains("delayed 3, dead 0\n"), "{line}");

@@ -188,7 +188,6 @@ fn commands_wait_for_a_temporarily_unavailable_queue() {
         start("new_task", &["x"]),
         start("new_task", &["--delay", "1ms", "x"]),
         start("new_task", &["--results", &admin.queue, "x"]),
-        start("worker", &["status", "--retry-for", "5m"]),
         start("worker", &["dead", "list", "--retry-for", "5m"]),
         start("worker", &["--dot", "1s", "--max-tasks", "2"]),
         start(

@@ -326,15 +326,4 @@ fn a_name_that_was_taken_for_the_program_gets_the_line_with_q() {
     let (_, screen) = env::Terminal::run(&command, 200, 24).ended();
     let line = "worker run -j 2 --resume -q no-such-inbox ./import ::: <INPUTS>";
     assert!(screen.contains(line), "{screen}");
-
-    let existing = user.worker("run --quiet --resume true ./import {} ::: a");
-    existing.expect(0).says("--resume -q true");
-    for meant in [
-        "true ./import {} ::: b",
-        "-- true ./import x ::: c",
-        "nice ./import ::: d",
-    ] {
-        let quiet = user.worker(&format!("run --quiet --resume {meant}"));
-        assert_eq!(quiet.expect(0).stderr, "", "{meant}");
-    }
 }

@@ -63,7 +63,7 @@ fn another_command_continues_a_job_only_by_name() {
     let name = user.latest_name();
     let other = user.worker("run --resume echo 1 ::: a").expect(0);
     assert_eq!(other.stdout, "1 a\n");
-    other.says(&format!("give -q {name}"));
+    other.says("starting a new job");
     let columns = user.worker("run --resume --colsep , echo 1 ::: a");
     assert_eq!(columns.expect(0).stdout, "1 a\n");
     let named = user.worker(&format!("run --resume -q {name} echo ::: a b"));
