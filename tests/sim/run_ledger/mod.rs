@@ -226,7 +226,10 @@ impl World {
         let Some(input) = self.unacknowledged.remove(&tag) else {
             return;
         };
-        if !self.recorded.contains_key(&input) {
+
+        // A worker that has a task twice keeps only one delivery.
+        let has_copy = self.unacknowledged.values().any(|other| *other == input);
+        if !self.recorded.contains_key(&input) && !has_copy {
             self.violations
                 .push(format!("{input} was acknowledged before it was recorded"));
         }

@@ -42,7 +42,7 @@ pub(super) struct Session<'a> {
 impl<'a> Session<'a> {
     pub(super) fn new(world: &'a mut World, ledger: &'a mut Ledger) -> Self {
         let template = Template::new(&TaskOptions::default());
-        let tasks = (0..world.length).map(|_| template.task(Vec::new()));
+        let tasks = (1..=world.length).map(|input| task_of(input, &template));
         let slots = 1 + world.random.index(4);
         let prefetch = slots + world.random.index(4);
         let plan = WorkerPlan {
@@ -217,4 +217,11 @@ impl<'a> Session<'a> {
     fn feed(&mut self, input: Input) {
         self.worker.handle(self.now, input);
     }
+}
+
+/// Returns the next task of `template`, as `worker run` sends it for `input`.
+fn task_of(input: u64, template: &Template) -> Task {
+    let mut task = template.task(Vec::new());
+    task.properties = task.properties.with_correlation_id(input.to_string());
+    task
 }
