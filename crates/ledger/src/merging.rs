@@ -8,8 +8,7 @@ use crate::matching::{Digest, LOST};
 use crate::{Entry, Ledger};
 use wq_base::outcome::Ending;
 
-/// Merges the outcomes of jobs with the same command line. The jobs are added from the latest to the oldest, and are
-/// numbered from 0 in that order.
+/// Merges the outcomes of jobs with the same command line. The jobs are added from the latest to the oldest.
 #[derive(Default)]
 pub struct Merger {
     /// The inputs of all jobs added so far, sorted by digest and occurrence.
@@ -47,7 +46,7 @@ impl Merger {
         is_continued: bool,
     ) {
         let mut added = Vec::new();
-        for input in self.occurrences(digests, ledger, is_continued) {
+        for input in Self::occurrences(digests, ledger, is_continued) {
             let Ok(index) = self.inputs.binary_search_by_key(&input.key(), Input::key) else {
                 added.push(input);
                 continue;
@@ -83,7 +82,6 @@ impl Merger {
     /// Returns the inputs of one job, with equal inputs numbered from 0. `is_continued` says whether that job is being
     /// resumed.
     fn occurrences(
-        &self,
         digests: impl Iterator<Item = Digest>,
         ledger: &Ledger,
         is_continued: bool,

@@ -54,7 +54,7 @@ pub(crate) fn replay(
         &mut |progress| match progress {
             Progress::Confirmed(tasks) => print_tasks(tasks, report),
             Progress::Ended { total, counts } => {
-                report.note(&describe_totals(total, counts, config))
+                report.note(&describe_totals(total, counts, config));
             }
         },
     )

@@ -12,6 +12,8 @@ pub use pipes::Pipe;
 use crate::queues::QueueName;
 use siphasher::sip::SipHasher13;
 use std::collections::BTreeSet;
+#[cfg(target_os = "linux")]
+use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixListener, UnixStream};
 use std::{io, iter};
 use wq_amqp::connector::Connector;
@@ -76,10 +78,7 @@ fn address(pipe: Pipe, queue: &QueueName, connector: &Connector) -> io::Result<S
     );
 
     cfg_select! {
-        target_os = "linux" => {
-            use std::os::linux::net::SocketAddrExt as _;
-            SocketAddr::from_abstract_name(name)
-        }
+        target_os = "linux" => SocketAddr::from_abstract_name(name),
         _ => Err(io::Error::new(io::ErrorKind::Unsupported, name)),
     }
 }

@@ -2,7 +2,6 @@
 
 use std::fs::{File, Metadata};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
-use std::iter;
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -61,12 +60,14 @@ pub(crate) fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
 
 /// Returns how many bytes of data the file at `path` has, or all files below it. Only links to files are followed.
 pub(crate) fn size_of_tree(root: &Path) -> u64 {
-    let below = entries_below(root).map(|entry| entry.into_path());
-    let sizes = iter::once(root.to_owned()).chain(below).filter_map(|path| {
-        let file = path.metadata().ok().filter(Metadata::is_file)?;
-        Some(size_of_file(&path, &file))
-    });
-    sizes.fold(0, u64::saturating_add)
+    let size_at = |path: &Path| {
+        let file = path.metadata().ok().filter(Metadata::is_file);
+        file.map_or(0, |file| size_of_file(path, &file))
+    };
+
+    entries_below(root)
+        .map(|entry| size_at(entry.path()))
+        .fold(size_at(root), u64::saturating_add)
 }
 
 fn size_of_file(path: &Path, metadata: &Metadata) -> u64 {
