@@ -17,7 +17,7 @@ const ALL_CPUS: &str = "100%";
 pub struct BrokerArgs {
     pub common: Common,
     pub retry_for: Option<RetryFor>,
-    /// The same options as words, for the hosts.
+    /// The options behind `common` and `retry_for` as they were typed, which `-S` passes to the hosts.
     pub words: Vec<GivenOption>,
 }
 
