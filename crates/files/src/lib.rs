@@ -5,6 +5,8 @@
 //!
 //! - [`transfer`]: carries files to the hosts and back, for `--transfer`.
 //! - [`output_file`]: makes the files of `--output`.
+//! - [`content`]: digests of bytes.
 
+pub mod content;
 pub mod output_file;
 pub mod transfer;

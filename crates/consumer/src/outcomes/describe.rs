@@ -3,7 +3,7 @@
 use crate::core::{Disposition, TaskEvent};
 use std::time::{Duration, UNIX_EPOCH};
 use wq_base::stderr::describe_failure;
-use wq_files::output_file::short_digest;
+use wq_files::content::short_digest;
 use wq_queue::task::{TaskBody, headers, line};
 use wq_slots::sink::{Attempt, Ending, Failure};
 use wq_slots::{DeliveredTask, ExitStatus};

@@ -44,16 +44,10 @@ pub(crate) use tree::{remove as remove_tree, replace as move_tree};
 pub use warning::Warning;
 pub(crate) use warning::enumerated;
 
-use ring::digest::{SHA256, digest};
+use crate::content::short_digest;
 use std::path::Path;
 use uuid::Uuid;
 use wq_base::escape;
-
-/// Returns the first 64 bits of the SHA-256 hash of `bytes`.
-pub fn short_digest(bytes: &[u8]) -> u64 {
-    let hash = digest(&SHA256, bytes);
-    u64::from_be_bytes(hash.as_ref().first_chunk().copied().unwrap_or_default())
-}
 
 /// Returns the digest of the last component of `path`.
 fn name_digest(path: &Path) -> u64 {

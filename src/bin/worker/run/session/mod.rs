@@ -8,10 +8,11 @@
 //! - The `review` of a list warns about inputs that are repeated or wrongly skipped.
 //! - In a session, the `workers` run while `sending` publishes the `feed`. `sink` carries out the ledger's decisions, and
 //!   `halting` decides when `--halt` applies. The `conclusion` gathers the facts from which the `ending` chooses the
-//!   exit code.
+//!   exit code. A `dry_run` only prints the commands.
 
 mod carry_over;
 mod conclusion;
+mod dry_run;
 mod ending;
 mod feed;
 mod halting;

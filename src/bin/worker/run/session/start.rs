@@ -1,12 +1,12 @@
 //! Starts a new job.
 
+use super::dry_run::print_commands;
 use super::feed::{Content, Feed, OpenList};
 use super::name_reuse::{free_name, predecessor};
 use super::review::{Changes, Review};
 use super::signals::Signals;
 use super::{Origin, Session};
 use crate::run::client::BrokerClient;
-use crate::run::line::dry_run::print_commands;
 use crate::run::line::plan::Plan;
 use crate::run::line::refusals;
 use crate::run::line::request::RunRequest;

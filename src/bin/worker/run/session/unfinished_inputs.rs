@@ -10,7 +10,7 @@ use std::time::Duration;
 use wq_amqp::{AckToken, Channel, Connection, ConsumeOptions, ConsumerEvent};
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, MOVE_STATE, counted, replace_file, state_home};
-use wq_files::output_file::short_digest;
+use wq_files::content::short_digest;
 use wq_job::store::Job;
 use wq_observer::observe::Leftovers;
 use wq_queue::queues::inspect;

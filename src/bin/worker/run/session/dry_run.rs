@@ -1,6 +1,6 @@
 //! `--dry-run`: prints the commands of a job, without a broker.
 
-use super::plan::Plan;
+use crate::run::line::plan::Plan;
 use std::collections::VecDeque;
 use std::env;
 use std::io::{self, IsTerminal as _, Write as _};
