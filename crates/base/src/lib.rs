@@ -14,7 +14,7 @@
 //! - [`inherited`]: corrects the signals and the umask that the caller has passed on.
 //! - [`helper`]: runs this executable in another role.
 //! - [`job_control`]: handles Ctrl+Z, and knows whether Ctrl+C reaches this process.
-//! - [`list`] and [`outcome`]: the terms that senders, workers and a job's ledger share.
+//! - [`list`], [`outcome`] and [`outdated`]: the terms that senders, workers and a job's ledger share.
 //! - [`number_map`]: a compact map from numbers to small values.
 
 mod body_line;
@@ -34,6 +34,7 @@ pub mod number_map;
 mod numbers;
 pub mod open_line;
 pub mod outcome;
+pub mod outdated;
 pub mod output;
 mod password;
 pub mod private_broker;

@@ -16,11 +16,17 @@ pub enum Ending {
     /// The task was cancelled or dropped.
     Discarded,
     Dead,
+    /// The input's `--output` file is outdated, and the user has not decided what happens to it.
+    Outdated,
 }
 
 impl Ending {
     pub fn is_success(self) -> bool {
         matches!(self, Self::Done | Self::Retried)
+    }
+
+    pub fn is_failure(self) -> bool {
+        matches!(self, Self::Discarded | Self::Dead)
     }
 
     /// Whether the task must not run again. This is false for a dead letter, which may be replayed.

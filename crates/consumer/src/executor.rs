@@ -88,14 +88,6 @@ impl Executor {
         }
     }
 
-    /// Returns the warnings that are still due when the last task has ended.
-    pub(crate) fn last_warnings(&self) -> Vec<String> {
-        match self {
-            Self::Commands(slots) => slots.last_warnings(),
-            Self::Simulated(_) => Vec::new(),
-        }
-    }
-
     /// Closes the stdin of all persistent commands, so that they exit. Returns how many slots will report such an exit.
     pub(crate) fn close_persistent(&mut self) -> usize {
         match self {

@@ -5,7 +5,7 @@
 //!
 //! - [`transfer`]: carries files to the hosts and back, for `--transfer`.
 //! - [`output_file`]: makes the files of `--output`.
-//! - [`content`]: digests of bytes.
+//! - [`content`]: the digest of a small file.
 
 pub mod content;
 pub mod output_file;

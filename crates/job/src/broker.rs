@@ -1,6 +1,8 @@
 //! The broker that this invocation uses: where its jobs are recorded, and how a suggested command names it.
 
 use super::destination;
+use super::record::Record;
+use super::record::transition::Transition;
 use super::store::{Job, Store, file_name};
 use super::whole_line::whole_line;
 use wq_admin as admin;
@@ -14,7 +16,7 @@ use wq_options::name::Name;
 use wq_options::scope::{Scope, within};
 use wq_private_broker as private;
 use wq_private_broker::ownership::check_state_owner;
-use wq_queue::queues::{Declare, DefaultType, QueueName, WorkQueue};
+use wq_queue::queues::{Auxiliary, Declare, DefaultType, QueueName, WorkQueue, declare_stream};
 
 pub struct Broker {
     pub store: Store,
@@ -152,6 +154,38 @@ pub(crate) fn deletion_config(
         config.delete_stream = Some(private::delete_stream);
     }
     Ok(config)
+}
+
+/// Declares the queue and the history of a finished `job` that has had nothing to send, so that the subcommands find
+/// that job like any other.
+pub fn declare_unused_queue(
+    job: &Job,
+    connector: &Connector,
+    report: &Report,
+) -> Result<(), Fault> {
+    let is_unused = |job: &Job| {
+        let Record {
+            queues,
+            keeps_ledger,
+            ..
+        } = &job.record;
+        (queues.is_pruned || queues.are_inherited) && job.record.has_succeeded() && !keeps_ledger
+    };
+    if !is_unused(job) {
+        return Ok(());
+    }
+    let (Some(_lock), Some(mut job)) = (job.try_lock()?, job.reload()?.filter(is_unused)) else {
+        return Ok(());
+    };
+
+    if job.record.queues.are_inherited {
+        admin::delete_if_empty(&deletion_config(connector, &job, report)?, report)?;
+    }
+    with_connection(connector, report, |connection| {
+        work_queue(&job.name).open(connection)?;
+        declare_stream(connection, Auxiliary::History, &job.name)
+    })?;
+    job.advance(Transition::QueueDeclared)
 }
 
 /// Describes the work queue of the job `name`, without requiring a queue type.

@@ -1,18 +1,19 @@
-//! Records where a job's output was written, and warns if that output may have been lost.
+//! Records where a job's output was written, and notices if that output may have been lost.
 
 use super::record::word::{Word, display};
 use super::store::Job;
 use rustix::fs::{OFlags, fcntl_getfl};
 use serde::{Deserialize, Serialize};
 use std::io::{IsTerminal as _, Read as _, Seek as _, SeekFrom};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::{env, fs, io};
 use wq_base::open_line::is_stdout_in_log;
 use wq_base::output::{Report, is_stdout_piped, stdout_file};
 use wq_base::{counted, quoted, replace_file};
-use wq_ledger::Totals;
 use wq_ledger::matching::digest_of;
+use wq_ledger::{Ledger, Totals};
 
 const FILE: &str = "stdout.json";
 
@@ -33,12 +34,18 @@ struct Output {
     to: Destination,
     /// The number of successful inputs whose output the job had already printed when it began to print to `to`.
     after: u64,
+    /// The positions of those inputs. Release 1.2.0 and earlier have not stored them.
+    #[serde(default)]
+    earlier: Vec<Range<u64>>,
     /// Whether stdout was opened for appending, as with `>>`.
     #[serde(default)]
     is_appended: bool,
     /// Recognises the first output in a file. Release 1.1.0 and earlier have not stored it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     sample: Option<Sample>,
+    /// Whether a run has found the file emptied, and the user has not decided yet what happens to its inputs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_emptied: bool,
 }
 
 /// The hash of the bytes before the position `end` of a file.
@@ -75,45 +82,35 @@ impl Output {
         printed(totals).saturating_sub(self.after)
     }
 
-    /// Whether the output went to a pipe, or to a file that has been emptied since.
-    fn may_be_lost(&self) -> bool {
-        match &self.to {
-            Destination::File(path) => {
-                // This run may already have written to its own stdout, so for that file the size at startup counts too.
-                let was_empty_at_startup = self.is_current_stdout() && *WAS_EMPTY;
-                was_empty_at_startup || is_empty(path.to_path().metadata())
-            }
-            Destination::Pipe => true,
-            Destination::Terminal | Destination::Other => false,
+    /// Whether the file at `path`, to which the output went, has lost that output to `>` or to Slurm. `>>` never truncates
+    /// a file. Log rotation does, but keeps a copy.
+    fn was_emptied(&self, path: &Path) -> bool {
+        let is_requeued = is_requeued();
+        if self.is_only_appended_to() && !is_requeued {
+            return false;
         }
-    }
 
-    /// Whether Slurm has emptied the file when it requeued the batch job. The batch script may have written to the file
-    /// since then, so it need not be empty.
-    fn was_emptied_by_requeue(&self) -> bool {
-        let (Destination::File(path), Some(_)) = (&self.to, env::var_os("SLURM_RESTART_COUNT"))
-        else {
+        // This run may already have written to its own stdout, so for that file the size at startup counts too.
+        let is_own = self.is_current_stdout();
+        if (is_own && *WAS_EMPTY) || is_empty(path.metadata()) {
+            return true;
+        }
+
+        // A script may have written to the file since it was emptied. It may also rewrite a file of results, as by sorting
+        // it, but hardly its own log or a file that it has opened with `>`.
+        let Some(old) = &self.sample else {
             return false;
         };
-
-        let Some(old) = &self.sample else {
-            return self.may_be_lost();
-        };
-
-        // A script may rewrite a file of results, as by sorting it, but hardly its own log.
-        let path = path.to_path();
         let has_shrunk = path.metadata().is_ok_and(|file| file.len() < old.end);
-        let is_log = self.is_current_stdout() && is_stdout_in_log();
-        has_shrunk || (is_log && Sample::of(&path, old.end).is_ok_and(|new| new != *old))
+        let must_be_intact =
+            is_own && ((is_requeued && is_stdout_in_log()) || !is_stdout_appended());
+        (is_requeued && has_shrunk)
+            || (must_be_intact && Sample::of(path, old.end).is_ok_and(|new| new != *old))
     }
 
-    /// Whether the latest run that has opened the file, which may be this run, has used `>>`.
-    fn was_last_opened_to_append(&self) -> bool {
-        if self.is_current_stdout() {
-            is_stdout_appended()
-        } else {
-            self.is_appended
-        }
+    /// Whether the latest run that has printed to the file has used `>>`, and this run does too if it has opened the file.
+    fn is_only_appended_to(&self) -> bool {
+        self.is_appended && (is_stdout_appended() || !self.is_current_stdout())
     }
 
     fn is_current_stdout(&self) -> bool {
@@ -138,11 +135,64 @@ pub fn note_size() {
     LazyLock::force(&WAS_EMPTY);
 }
 
-/// Warns if the output that earlier runs of `job` printed is lost or may be lost. That warning is printed only once.
-/// Also warns if an unfinished job that wrote to a file now prints to the terminal.
+/// A file that held the output of finished inputs, and has been emptied.
+pub struct EmptiedFile {
+    pub path: PathBuf,
+    /// The number of those inputs.
+    pub count: u64,
+    /// The positions of the finished inputs whose output went elsewhere, in ascending order.
+    pub unaffected: Vec<Range<u64>>,
+}
+
+pub fn emptied_file(job: &Job, totals: Totals) -> Option<EmptiedFile> {
+    let mut output = read(job)?;
+    let count = output.inputs_printed(totals);
+    let Destination::File(stored) = &output.to else {
+        return None;
+    };
+
+    let path = after_move(stored.to_path(), job);
+    output.to = Destination::File(path.as_path().into());
+    (count > 0 && (output.is_emptied || output.was_emptied(&path))).then(|| EmptiedFile {
+        path: relative(&path).to_owned(),
+        count,
+        unaffected: output.earlier,
+    })
+}
+
+/// Returns where the file at `path` is now, if it has moved here with the directory of `job`.
+fn after_move(path: PathBuf, job: &Job) -> PathBuf {
+    match (
+        path.strip_prefix(job.record.place().latest()),
+        env::current_dir(),
+    ) {
+        (Ok(name), Ok(here)) if !path.exists() => here.join(name),
+        _ => path,
+    }
+}
+
+/// Makes [`emptied_file`] return the job's file until [`forget`] is called, even if a later call appends to that file.
+pub fn remember_as_emptied(job: &Job) {
+    if let Some(output) = read(job) {
+        write(
+            job,
+            &Output {
+                is_emptied: true,
+                ..output
+            },
+        );
+    }
+}
+
+/// Forgets where the output of `job` went, once its loss has been dealt with.
+pub fn forget(job: &Job) {
+    let _ = fs::remove_file(job.file(FILE));
+}
+
+/// Warns if an unfinished `job` has printed to a pipe, or has printed to a file and now prints to the terminal.
 pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
     warn_about_lost_redirection(job, report);
-    warn_about_lost_output(job, totals, report);
+    warn_about_pipe(job, totals, report);
 }
 
 fn warn_about_lost_redirection(job: &Job, report: &Report) {
@@ -156,63 +206,48 @@ fn warn_about_lost_redirection(job: &Job, report: &Report) {
     }
 }
 
-/// Warns, only once, if output of earlier runs of `job` may be lost, as in a pipe or in a file that was emptied since.
-fn warn_about_lost_output(job: &Job, totals: Totals, report: &Report) {
-    let Some(output) = read(job) else {
+/// Warns, only once, if earlier runs of an unfinished `job` have printed to a pipe.
+fn warn_about_pipe(job: &Job, totals: Totals, report: &Report) {
+    let output = read(job).filter(|output| output.to == Destination::Pipe);
+    let Some(count @ 1..) = output.map(|output| output.inputs_printed(totals)) else {
         return;
     };
-    let printed_there = output.inputs_printed(totals);
-    let is_requeued = output.was_emptied_by_requeue();
-    if printed_there == 0 || !(is_requeued || output.may_be_lost()) {
-        return;
-    }
 
-    let inputs = counted(printed_there, "finished input");
-    let warn_of_emptied = |path: &Word, advice: &str| {
-        report.warn_always(&format!(
-            "{} has been emptied, so the output of {inputs} is gone, and finished inputs do not run again; \
-             {advice}",
-            display(std::slice::from_ref(path))
+    if job.record.end.is_none() {
+        report.warn(&format!(
+            "the output of {} went to a pipe, and is not printed again; it is lost unless the program after the pipe has \
+             saved it",
+            counted(count, "finished input")
         ));
-    };
-    match &output.to {
-        Destination::File(path) if !output.was_last_opened_to_append() => {
-            warn_of_emptied(path, "next time, append with `>>`");
-        }
-        // `>>` never truncates a file. Slurm does, and so does log rotation, which needs no warning.
-        Destination::File(path) if is_requeued => {
-            warn_of_emptied(path, "if that is Slurm's output file, give sbatch --open-mode=append");
-        }
-        Destination::Pipe if job.record.end.is_none() => report.warn(&format!(
-            "the output of {inputs} went to a pipe, and is not printed again; it is lost unless the program after \
-             the pipe has saved it"
-        )),
-        _ => {}
     }
-
-    // Forget the destination, so that the next run does not repeat the warning.
-    let _ = fs::remove_file(job.file(FILE));
+    forget(job);
 }
 
-/// Records where this process has just printed its first output, in a file in the state directory of `job`. Errors are
-/// ignored, because the information is used only in messages to the user.
-pub fn remember(job: &Job, totals: Totals) {
+/// Records where this process has just printed its first output, in a file in the state directory of `job`.
+pub fn remember(job: &Job, ledger: &Ledger) {
     let to = Destination::of_stdout();
     let is_appended = is_stdout_appended();
 
-    let after = match read(job).filter(|earlier| earlier.to == to) {
+    let (after, earlier) = match read(job).filter(|earlier| earlier.to == to) {
         Some(earlier) if earlier.is_appended == is_appended => return,
-        Some(earlier) => earlier.after,
-        None => printed(totals),
+        Some(same) => (same.after, same.earlier),
+        None => (printed(ledger.totals()), ledger.delivered()),
     };
 
     let output = Output {
         to,
         after,
+        earlier,
         is_appended,
         sample: Sample::of_stdout(),
+        is_emptied: false,
     };
-    let json = serde_json::to_vec(&output).unwrap_or_default();
+    write(job, &output);
+}
+
+/// An error is ignored, because the ledger is in the same directory, and reports that it cannot be written.
+fn write(job: &Job, output: &Output) {
+    let json = serde_json::to_vec(output).unwrap_or_default();
     let _ = replace_file(&job.file(FILE), &json);
 }
 
@@ -251,9 +286,16 @@ pub fn current_redirection() -> String {
 }
 
 fn appending_to(path: &Path) -> String {
-    let directory = env::current_dir().unwrap_or_default();
-    let name = path.strip_prefix(directory).unwrap_or(path);
-    format!(" >> {}", quoted(name.as_os_str().as_encoded_bytes()))
+    format!(
+        " >> {}",
+        quoted(relative(path).as_os_str().as_encoded_bytes())
+    )
+}
+
+/// Returns `path` without the working directory at its start.
+fn relative(path: &Path) -> &Path {
+    path.strip_prefix(env::current_dir().unwrap_or_default())
+        .unwrap_or(path)
 }
 
 /// Returns the path of stdout if it is a regular file. This reads `/proc`, so it works only on Linux.
@@ -280,6 +322,11 @@ pub(crate) fn instead_of_log(job: &Job) -> String {
     format!(
         "the job's {latest}output went to {place}; next time, add --log-dir DIR to keep a log for each input"
     )
+}
+
+/// Whether Slurm has started the batch script again.
+pub fn is_requeued() -> bool {
+    env::var_os("SLURM_RESTART_COUNT").is_some()
 }
 
 fn is_empty(metadata: io::Result<fs::Metadata>) -> bool {

@@ -2,7 +2,7 @@
 
 use super::broker::{Broker, admin_config, with_connection};
 use super::destination::instead_of_log;
-use super::progress::figures::{Figures, INCOMPLETE, JobStatus};
+use super::progress::figures::{Figures, INCOMPLETE, JobStatus, Progress};
 use super::shown_command::PLACEHOLDER;
 use super::store::Job;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use wq_admin as admin;
 use wq_amqp::Connection;
 use wq_amqp::connector::Connector;
 use wq_base::output::Report;
-use wq_base::{Fault, counted};
+use wq_base::{Fault, Kind, counted};
 use wq_observer::observe::Leftovers;
 use wq_queue::control::stream::pause_state;
 
@@ -62,7 +62,7 @@ pub(super) fn note(job: &Job, figures: Figures, has_queue: bool, broker: &Broker
     let name = &job.name;
     let text = match (figures.state, &job.record.stop_reason) {
         _ if job.record.end.is_some() || report.is_json() => return,
-        (JobStatus::Running | JobStatus::Done, _) => return,
+        (JobStatus::Running | JobStatus::Outdated | JobStatus::Done, _) => return,
         (JobStatus::Failed, _) if figures.dead == 0 => format!(
             "job {name} has inputs that were cancelled, dropped or lost; to run them again:"
         ),
@@ -85,6 +85,32 @@ pub(super) fn note(job: &Job, figures: Figures, has_queue: bool, broker: &Broker
     let mut lines = with_caveats(&line, job, broker);
     lines.extend(order_caveat(job, figures.dead > 0));
     report.summary(&lines);
+}
+
+/// Fails if the latest list of `job` has had outdated inputs.
+pub fn check_not_outdated(job: &Job, broker: &Broker) -> Result<(), Fault> {
+    let totals = job.read_ledger()?.totals();
+    match Figures::new(
+        &job.record,
+        totals,
+        Leftovers::default(),
+        Progress::Exhausted,
+    )
+    .outdated
+    {
+        0 => Ok(()),
+        count => Err(outdated_earlier(job, count, broker)),
+    }
+}
+
+/// Returns the error for a call without a list, if an earlier call has found `count` inputs of `job` outdated.
+pub fn outdated_earlier(job: &Job, count: u64, broker: &Broker) -> Fault {
+    let text = format!(
+        "job {} has {}; its whole line names the cause, and takes --changed:",
+        job.name,
+        counted(count, "outdated input")
+    );
+    Fault::new(Kind::Other, text).with_commands(broker.whole_line(job).into_iter().collect())
 }
 
 /// Returns the caveat that a `job` with `--keep-order` cannot put the outputs of its failed inputs in their places.

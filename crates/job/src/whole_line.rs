@@ -4,6 +4,7 @@ use super::record::word::display;
 use super::shown_command::or_placeholder;
 use super::store::Job;
 use wq_base::working_directory;
+use wq_options::name::Name;
 
 /// Returns a `worker run --resume` command line that repeats the command and the input list of `job`. Returns `None` if
 /// the job has not stored the hashes of its inputs, without which that line cannot skip finished inputs. The line
@@ -16,6 +17,8 @@ pub(crate) fn whole_line(job: &Job, access_options: &str, redirection: &str) -> 
     }
 
     let mut options = record.typed_options();
+    // The next call may need another decision about outdated inputs.
+    options.retain(|option| !Name::Changed.matches(&option.to_option()));
     // Append the options of the list, without repeating any.
     options.retain(|option| !source.options().contains(option));
     options.extend_from_slice(source.options());

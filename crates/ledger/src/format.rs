@@ -8,7 +8,7 @@
 //! listed FIRST END            these inputs come next in that list
 //! ```
 //!
-//! ENDING is `done`, `retried` (done after a retry), `discarded` or `dead`, and for held output also `unknown`.
+//! ENDING is `done`, `retried` (done after a retry), `discarded`, `outdated` or `dead`, and for held output also `unknown`.
 //! An entry with `dead` is restored as [`Entry::Failed`], because a resumed job runs those tasks again. Releases up
 //! to 0.6.0 skip such an entry.
 

@@ -79,9 +79,13 @@ impl Entry {
 
     /// Returns the fewest entries that list the inputs at `positions`, in that order.
     pub fn listed(positions: impl Iterator<Item = u64>) -> Vec<Self> {
-        let mut turns = Turns::default();
-        positions.for_each(|position| turns.push(position..position + 1));
-        turns.all().map(Self::Listed).collect()
+        as_ranges(positions).into_iter().map(Self::Listed).collect()
+    }
+
+    /// Returns the fewest entries that settle the inputs at `positions` with this `ending`.
+    pub fn all_settled(positions: impl Iterator<Item = u64>, ending: Ending) -> Vec<Self> {
+        let ranges = as_ranges(positions).into_iter();
+        ranges.map(|range| Self::Settled(range, ending)).collect()
     }
 
     /// Returns the positions of the tasks for which this entry says that their results exist.
@@ -92,6 +96,13 @@ impl Entry {
             Self::Settled(..) | Self::Failed(_) | Self::NewList(_) | Self::Listed(_) => None,
         }
     }
+}
+
+/// Joins consecutive `positions` into ranges that each fit into an entry.
+fn as_ranges(positions: impl Iterator<Item = u64>) -> Vec<Range<u64>> {
+    let mut turns = Turns::default();
+    positions.for_each(|position| turns.push(position..position + 1));
+    turns.all().collect()
 }
 
 /// What to do with the output of a task that has ended.
@@ -110,6 +121,8 @@ pub struct Counts {
     /// The tasks that succeeded after a retry. They are also counted in `done`.
     pub retried: u64,
     pub discarded: u64,
+    /// The number of inputs whose `--output` file is outdated.
+    pub outdated: u64,
     /// The number of tasks that became dead letters (failed for good) in this run of the job. Those of earlier runs are
     /// not counted, because resuming a job sends its dead letters to be run again.
     pub dead: u64,
@@ -123,6 +136,7 @@ impl Counts {
         match state.ending {
             Some(Ending::Done | Ending::Retried) => add(&mut self.done),
             Some(Ending::Discarded) => add(&mut self.discarded),
+            Some(Ending::Outdated) => add(&mut self.outdated),
             Some(Ending::Dead) => add(&mut self.dead),
             None if state.is_unlisted => add(&mut self.unlisted),
             None => {}
@@ -245,21 +259,22 @@ impl Ledger {
         let Counts {
             done,
             discarded,
+            outdated,
             dead,
             unlisted,
             ..
         } = self.totals.inputs;
-        self.length == Some(done + discarded + dead + unlisted)
+        self.length == Some(done + discarded + outdated + dead + unlisted)
     }
 
     pub fn has_succeeded(&self, position: u64) -> bool {
         self.states.get(position).has_succeeded()
     }
 
-    /// Whether the input has ended in any way, in the job's latest run or in an earlier run.
-    pub fn has_outcome(&self, position: u64) -> bool {
+    /// Whether the input has failed or was discarded, in the job's latest run or in an earlier run.
+    pub fn has_failed(&self, position: u64) -> bool {
         let state = self.states.get(position);
-        state.ending.is_some() || state.has_failed
+        state.ending.is_some_and(Ending::is_failure) || state.has_failed
     }
 
     /// Whether the input has succeeded, and its output is written.
@@ -462,9 +477,37 @@ impl Ledger {
         })
     }
 
-    /// Returns the positions of the inputs that must not run again.
+    /// Returns the positions of the inputs whose tasks must not run. An input that a later list has not named has no task
+    /// of that list, and may still get one if it turns out to be outdated.
     pub fn finished(&self) -> Vec<Range<u64>> {
-        self.inputs_where(|state| state.ending.is_some_and(Ending::is_final))
+        if self.before_list.is_none() {
+            return self.inputs_where(|state| state.ending.is_some_and(Ending::is_final));
+        }
+
+        let listed = self.turns.all().flatten();
+        as_ranges(listed.filter(|position| self.is_finished(*position)))
+    }
+
+    /// Returns the positions of the inputs that have succeeded, and whose output is written.
+    pub fn delivered(&self) -> Vec<Range<u64>> {
+        self.inputs_where(|state| state.has_succeeded() && state.is_settled())
+    }
+
+    /// Returns the entries that revoke the successes of all inputs but the `spared` ones, which must be in ascending order.
+    pub fn revocation(&self, spared: &[Range<u64>]) -> Vec<Entry> {
+        let is_spared = |position: &u64| {
+            let next = spared.partition_point(|range| range.end <= *position);
+            spared
+                .get(next)
+                .is_some_and(|range| range.contains(position))
+        };
+
+        let successes = self
+            .inputs_where(State::has_succeeded)
+            .into_iter()
+            .flatten();
+        let revoked = as_ranges(successes.filter(|position| !is_spared(position)));
+        revoked.into_iter().map(Entry::Failed).collect()
     }
 
     /// Returns the positions of the inputs that have failed in an earlier run of the job.

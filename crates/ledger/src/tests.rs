@@ -195,7 +195,7 @@ fn a_rewrite_makes_no_success_safe() {
     job.journal.rewrite(&job.ledger).unwrap();
 
     let job = job.resume().restart();
-    assert_eq!(job.ledger.finished(), vec![1..2]);
+    assert_eq!(job.ledger.delivered(), vec![1..2]);
     // Only input 4, which never succeeded, may be missing from the new list.
     assert_eq!(job.ledger.totals().inputs.unlisted, 1);
 }

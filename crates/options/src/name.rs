@@ -11,6 +11,7 @@ pub enum Name {
     Backoff,
     BackoffMax,
     BodyAsCode,
+    Changed,
     CircuitBreaker,
     Cleanup,
     Colsep,

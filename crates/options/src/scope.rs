@@ -22,7 +22,7 @@ const SCOPES: [(Scope, &str); 9] = [
     (
         Scope::Tasks,
         "concurrency rate prefetch max-load min-memory max-tasks grace workdir env \
-         body-as-code force extra-files transfer transferfile basefile pass-url process-slot-var log-dir metrics \
+         body-as-code force changed extra-files transfer transferfile basefile pass-url process-slot-var log-dir metrics \
          internal-hosted ok-exit fatal-exit timeout kill-after on-failure retries backoff backoff-max \
          circuit-breaker max-redeliveries",
     ),

@@ -86,6 +86,14 @@ impl List {
         Ok(Some(mem::take(&mut self.read_ahead.records)))
     }
 
+    /// Waits until [`Self::read`] would not block. Returns `false` if a pipe has stayed silent for `timeout`.
+    pub fn await_records(&mut self, timeout: Duration) -> Result<bool, Fault> {
+        if !self.may_stall() {
+            return Ok(true);
+        }
+        self.input.await_chunk(timeout)
+    }
+
     /// Whether [`Self::read`] has skipped a record that is too large to send.
     pub fn has_skipped_record(&self) -> bool {
         self.read_ahead.too_large > 0

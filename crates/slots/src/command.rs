@@ -89,6 +89,7 @@ pub struct TaskCommand {
     /// `None` unless the command is a shell line.
     guards: Option<Guards>,
     is_for_run: bool,
+    has_summary: bool,
     suspects: Suspects,
     suspects_beside_input: Suspects,
     surprises: Option<Surprises>,
@@ -136,6 +137,7 @@ impl TaskCommand {
             arguments: executable.arguments,
             guards: executable.guards,
             is_for_run: config.is_for_run,
+            has_summary: config.has_summary,
             suspects,
             suspects_beside_input,
             surprises,
@@ -167,8 +169,8 @@ impl TaskCommand {
         self.guards.is_some()
     }
 
-    pub(super) fn is_for_run(&self) -> bool {
-        self.is_for_run
+    pub(super) fn has_summary(&self) -> bool {
+        self.has_summary
     }
 
     /// Returns how long a command has to exit after the TERM signal, before it is sent KILL.

@@ -21,6 +21,8 @@ pub struct CommandConfig {
     /// Whether `worker run` has started the worker. Such a worker also warns about inputs that the command may
     /// misread, such as an input that looks like an option.
     pub is_for_run: bool,
+    /// Whether the outcomes go straight into the summary of a run, which those of an added worker do not.
+    pub has_summary: bool,
     /// Whether placeholders are allowed inside a script, as in `sh -c '… {}'`, where the shell would run the task's
     /// body as code.
     pub allows_body_as_code: bool,

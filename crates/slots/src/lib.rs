@@ -60,7 +60,6 @@ use std::thread;
 use std::time::Duration;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, spawn};
-use wq_files::output_file::OutputSettings;
 use wq_files::transfer::Load;
 use wq_queue::task::Task;
 
@@ -308,15 +307,6 @@ impl Slots {
         };
         Control::stop_all(&self.controls, signal);
         self.shared.transfers.abort_all();
-    }
-
-    /// Returns the warnings of `--output` that are still due when the last command has ended.
-    pub fn last_warnings(&self) -> Vec<String> {
-        let settings = self.shared.command.output().into_iter();
-        let warnings = settings.flat_map(OutputSettings::last_warnings);
-        warnings
-            .filter_map(|warning| self.shared.text_of(&warning))
-            .collect()
     }
 
     /// Tells the slots that no more tasks will come. Returns how many slots will report that their persistent command

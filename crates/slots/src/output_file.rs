@@ -4,11 +4,12 @@ use crate::outbox::SlotMessage;
 use crate::run_output::RunOutput;
 use crate::sink::OutputRemark;
 use crate::slot::Slot;
-use crate::{CannotRun, DeliveredTask, ExitStatus};
+use crate::{CannotRun, DeliveredTask, ExitStatus, Outcome};
 use rustix::io::Errno;
 use std::path::Path;
-use wq_base::disk;
 use wq_base::disk::{NoRoom, RoomWait};
+use wq_base::outdated::Cause;
+use wq_base::{Fault, Kind, disk};
 use wq_files::output_file::{
     Attempt, AttemptEnd, CannotStart, CommandEnd, OutputSettings, Skip, Start, Target, Warning,
 };
@@ -17,14 +18,13 @@ use wq_queue::task::{Task, headers};
 const MADE_TWICE: &str = "another attempt has made the same output at the same time; instead of running this command \
     line twice, add a worker with `worker --job NAME`, so that each input runs once";
 
+const EXTRA_FILES: &str = "the command has written extra files, which needs --extra-files";
+
 pub(super) const DISK_WAS_FULL: &str = "the disk of its output was full";
 
 /// Why a success does not count. The text has the system's words, by which a lack of room is recognized.
 pub(super) const MAY_BE_CUT: &str =
     "the command succeeded, but its output may be incomplete: No space left on device";
-
-const OTHER_COMMAND: &str = "an output is up to date, but another command has made it; to make such \
-    files again, use --force";
 
 /// Creates the `--output` file of `job`, unless the file is up to date. The closure `run` runs the command, and is
 /// given the temporary path to which the command must write (the placeholder `{out}`).
@@ -52,14 +52,14 @@ pub(super) fn make(
 
     let mut warnings = Vec::new();
     let result = match Attempt::start_with_room(&target, wait, &mut warnings) {
-        Ok(Start::Skip(skip)) => Ok(skipped(slot, skip)),
+        Ok(Start::Skip(skip)) => Ok(skipped(slot, job, skip)),
         Ok(Start::Run(attempt)) => {
             let mut result = run(attempt.path());
             let has_filled_disk = result
                 .as_mut()
                 .is_ok_and(|run| check_for_full_disk(&target, &attempt, job, run));
 
-            let result = finish(slot, *attempt, result, &mut warnings);
+            let result = finish(slot, &job.task, *attempt, result, &mut warnings);
             if has_filled_disk && headers::attempt(&job.task) == 1 {
                 target.on_overflow();
             }
@@ -147,23 +147,52 @@ fn without_room(end: NoRoom) -> CannotRun {
     }
 }
 
-pub(super) fn skipped(slot: &Slot, skip: Skip) -> RunOutput {
+pub(super) fn skipped(slot: &Slot, job: &DeliveredTask, skip: Skip) -> RunOutput {
     let mut run = RunOutput::from(ExitStatus::Exit(0));
     run.outcome.is_up_to_date = true;
 
-    if skip == Skip::OtherCommand {
-        run.outcome.remark = Some(OutputRemark::OtherCommand);
-        // A run counts these files in its summary.
-        if !slot.command().is_for_run() {
-            slot.note_once(OTHER_COMMAND);
-        }
+    if let Skip::Outdated(cause) = skip {
+        mark_outdated(slot, &job.task, cause, &mut run.outcome);
     }
     run
+}
+
+/// Lets the run count `task` as outdated. Without a run's summary to show that, the task fails.
+fn mark_outdated(slot: &Slot, task: &Task, cause: Cause, outcome: &mut Outcome) {
+    if slot.command().has_summary() {
+        outcome.remark = Some(OutputRemark::Outdated(cause));
+        return;
+    }
+
+    let target = slot
+        .command()
+        .output()
+        .map(|settings| Target::new(settings, task.item()));
+    let output = target.and_then(Result::ok).map(|target| target.to_string());
+    outcome.status = ExitStatus::Impossible(cause.report(1, &output.unwrap_or_default()));
+    outcome.is_up_to_date = false;
+}
+
+/// Fails an attempt with the `error` that the user has not said what happens to its extra files. Every further attempt would
+/// waste its work too, so the run halts. A worker without a run stops, and its task returns to the queue.
+pub(super) fn fail_for_extra_files(
+    slot: &Slot,
+    error: String,
+    mut run: RunOutput,
+) -> Result<RunOutput, CannotRun> {
+    if !slot.command().has_summary() {
+        return Err(CannotRun::Ever(Fault::new(Kind::Config, error)));
+    }
+
+    run.outcome.status = ExitStatus::Impossible(EXTRA_FILES.to_owned());
+    run.extra_files_error = Some(error);
+    Ok(run)
 }
 
 /// Commits or discards what the command has written, and corrects the command's `result` to match.
 fn finish(
     slot: &Slot,
+    task: &Task,
     attempt: Attempt<'_>,
     result: Result<RunOutput, CannotRun>,
     warnings: &mut Vec<Warning>,
@@ -188,8 +217,7 @@ fn finish(
         _ => CommandEnd::Failed,
     };
     let attempt_end = attempt.finish(command_end, warnings);
-    correct_outcome(slot, attempt_end, command_end, &mut run);
-    Ok(run)
+    correct_outcome(slot, task, attempt_end, command_end, run)
 }
 
 /// Returns whether the command of `run` was interrupted, and then keeps it from counting as a success. Its output must
@@ -205,14 +233,21 @@ pub(super) fn refuse_if_interrupted(slot: &Slot, run: &mut RunOutput) -> bool {
 /// Corrects the outcome of `run` to match the `end` of its attempt.
 pub(super) fn correct_outcome(
     slot: &Slot,
+    task: &Task,
     end: AttemptEnd,
     command: CommandEnd,
-    run: &mut RunOutput,
-) {
+    mut run: RunOutput,
+) -> Result<RunOutput, CannotRun> {
     let outcome = &mut run.outcome;
     match end {
         AttemptEnd::Created => {}
         AttemptEnd::Replaced => outcome.remark = Some(OutputRemark::Replaced),
+        // Only a run knows whether another input of its list names the file.
+        AttemptEnd::Overtaken {
+            may_be_shared: true,
+        } if !slot.command().has_summary() => {}
+        AttemptEnd::Overtaken { .. } => mark_outdated(slot, task, Cause::Growth, outcome),
+        AttemptEnd::HasExtraFiles(error) => return fail_for_extra_files(slot, error, run),
         AttemptEnd::Superseded => {
             outcome.status = ExitStatus::Exit(0);
             slot.note_once(MADE_TWICE);
@@ -231,6 +266,7 @@ pub(super) fn correct_outcome(
             }
         }
     }
+    Ok(run)
 }
 
 fn print_warning(slot: &Slot, warning: &Warning) {

@@ -117,7 +117,7 @@ impl ReadyQueue {
         run: Result<RunOutput, CannotRun>,
     ) -> Option<DeliveredTask> {
         match run {
-            Ok(run) if !run.outcome.may_stop_worker() => {
+            Ok(run) if !run.outcome.may_stop_worker() && run.extra_files_error.is_none() => {
                 self.report_and_take_next(slot, control, run)
             }
             run => {

@@ -17,6 +17,7 @@ pub(super) fn command_config(command: &[&str], syntax: Syntax) -> CommandConfig 
         line: None,
         output: None,
         transfer: None,
+        has_summary: false,
         is_for_run: false,
         mode: Mode::OneShot {
             syntax,

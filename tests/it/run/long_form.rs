@@ -245,9 +245,12 @@ fn a_file_that_the_next_call_would_empty_is_pointed_out() {
             .expect(0)
     };
     run("echo ::: a b > out").says("append with `>>`");
-    let emptied = run("echo ::: a b c > out");
-    emptied.says("out has been emptied, so the output of 2 finished inputs is gone");
+    let emptied = user.bash("worker run --quiet --resume echo ::: a b c > out");
+    emptied
+        .expect(1)
+        .says("2 inputs are outdated: `out` held the output");
     for line in [
+        "--changed skip echo ::: a b c >> out",
         "echo ::: d >> out",
         "echo 1 ::: x >> new",
         "true ::: a > none",

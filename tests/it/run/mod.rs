@@ -6,6 +6,12 @@ mod command_line;
 /// What a later call says about an older job, and when it completes that job.
 mod second_call;
 
+/// Inputs that are outdated, `--changed`, and calls that need no broker.
+mod outdated;
+
+/// Random calls, edits and decisions, against a model.
+mod outdated_model;
+
 /// `--joblog`.
 mod joblog;
 

@@ -100,7 +100,7 @@ fn only_a_missing_or_older_output_is_made_and_needs_a_turn() {
     user.bash("touch -d -1min a b c d");
     run(&user, "", "a b c d").expect(0).says("4 done, after");
     user.bash("rm ran out/a.txt; touch -d -2min out/b.txt");
-    let line = "worker run --dry-run --output out/{}.txt cp {} {out} ::: a b c d";
+    let line = "worker run --dry-run --changed skip --output out/{}.txt cp {} {out} ::: a b c d";
     let listed = user.bash(line).expect(0).stdout;
     assert_eq!(listed, "cp a out/a.txt\ncp b out/b.txt\n");
     run(&user, "", "a b c d")
@@ -134,7 +134,6 @@ fn an_output_may_be_a_directory_and_has_the_usual_permissions() {
         modes,
         "750 new dir\n750 new dir/$(x) y\n640 new dir/$(x) y/file\n"
     );
-    user.bash("touch -d +1min '$(x) y'");
     user.bash(line).expect(0).says("0 done, 1 up to date");
 }
 
@@ -325,7 +324,9 @@ fn another_template_is_a_change_of_a_named_job_and_no_repeat_of_a_line() {
     let other = call("--output two/{}").expect(0);
     assert!(!other.stderr.contains("warning"), "{other}");
     let options = format!("--quiet -q {} --output three/{{}}", user.latest_name());
-    call(&options).expect(0).says("changes; it had `two/{}`");
+    call(&options)
+        .expect(1)
+        .says("was finished with another command");
 }
 
 #[test]
@@ -373,7 +374,9 @@ fn a_link_that_dangles_under_its_final_name_fails_and_leaves_the_old_output() {
         "ln -s {} {out}",
         "cp {} {out}.real; ln -s $(realpath {out}.real) {out}",
     ] {
-        call("", line).expect(1).says("leads nowhere");
+        call("--extra-files delete", line)
+            .expect(1)
+            .says("leads nowhere");
         let left = user.bash("ls -A links; readlink links/a");
         assert_eq!(left.stdout, "a\n../a\n", "{line}");
     }

@@ -80,28 +80,15 @@ fn an_output_whose_input_was_consumed_is_set_aside_unless_forced() {
 }
 
 #[test]
-fn an_empty_result_is_no_marker_for_a_later_change() {
-    let user = User::new();
-    let line = "touch a; worker run --quiet --output {}.errors ': > {out}; sleep 0.05; echo late >> {}' ::: a";
-
-    user.bash(line)
-        .expect(0)
-        .says("`a` changed while its command ran");
-}
-
-#[test]
-fn only_a_column_that_no_other_input_names_is_reported_as_changed() {
+fn only_a_column_that_no_other_input_names_is_outdated_by_its_growth() {
     let user = User::new();
     let call = |rows: &str| {
         let line = "worker run --quiet -j 1 --force --colsep , --output {1}.log 'echo row | tee -a {2} > {out}'";
         user.bash(&format!("touch a b db other; {line} ::: {rows}"))
-            .expect(0)
     };
 
-    assert_eq!(call("a,db b,db").stderr, "");
-    call("a,db b,other")
-        .says("`db` changed")
-        .says("`other` changed");
+    assert_eq!(call("a,db b,db").expect(0).stderr, "");
+    call("a,db b,other").expect(1).says("2 inputs are outdated");
 }
 
 #[test]
@@ -119,19 +106,18 @@ fn a_failure_that_leaves_its_directory_alone_is_retried_and_leaves_nothing() {
 const SEGMENTS: &str = "'for f in {out} {out.}0.ts {out.}1.ts; do cp {} \"$f\"; done'";
 
 #[test]
-fn extra_files_are_deleted_with_one_warning_unless_the_option_says_so() {
+fn extra_files_are_deleted_only_if_the_option_says_so() {
     let user = User::new();
     user.bash("echo 1 > a; echo 2 > b");
 
     let ended = user.bash(&format!(
         "worker run --quiet -j 1 --output out/{{}}.m3u8 {SEGMENTS} ::: a b"
     ));
-    let ended = ended
-        .expect(0)
-        .says("`a0.ts`, `a1.ts`")
-        .says("--extra-files keep");
-    assert_eq!(ended.stderr.lines().count(), 1, "{ended}");
-    assert_eq!(stdout(&user, "ls -A out"), "a.m3u8\nb.m3u8\n");
+    ended.expect(1).says("`a0.ts`, `a1.ts`");
+    assert_eq!(
+        stdout(&user, "ls out; ls out/.wq-*/*/"),
+        "a.m3u8\na0.ts\na1.ts\n"
+    );
 
     let line =
         format!("worker run --quiet --extra-files delete --output new/{{}}.m3u8 {SEGMENTS} ::: a");
@@ -200,9 +186,9 @@ fn extra_files_outlast_their_input_unless_the_option_says_otherwise() {
     let line = "echo only > a; worker run --quiet --output out/{} \
         'mv {} {out}.part && touch {out}' ::: a";
 
-    user.bash(line).expect(0).says("is kept in `out/.wq-");
+    user.bash(line).expect(1).says("is kept in `out/.wq-");
     user.bash(line.trim_start_matches("echo only > a; "))
-        .expect(0);
+        .expect(1);
     assert_eq!(stdout(&user, "cat out/.wq-*/*/a.part"), "only\n");
 }
 
@@ -351,12 +337,13 @@ fn the_slower_of_two_calls_prints_no_error_and_names_the_way_to_share_a_job() {
     assert_eq!(stdout(&user, "ls -A out"), "a\n");
 }
 
+/// `--halt` leaves the verdicts to the slots.
 #[test]
 fn a_listed_original_stays_although_its_rival_changes_while_it_waits() {
     let user = User::new();
     let ended = user.bash(
         "touch slow.gif; touch -d -1hour a.gif; echo original > a.jpg
-        worker run -j 1 --output {.}.jpg '[ {} != slow.gif ] || touch -d +1hour a.gif; cp {} {out}' ::: slow.gif a.gif a.jpg",
+        worker run -j 1 --halt soon,success=9 --output {.}.jpg '[ {} != slow.gif ] || touch -d +1hour a.gif; cp {} {out}' ::: slow.gif a.gif a.jpg",
     );
 
     ended.expect(1).says("is another input of the list");

@@ -78,14 +78,14 @@ fn a_copied_project_remakes_nothing() {
 
 #[test]
 #[ignore = "slow"]
-fn an_input_that_changes_during_its_command_is_reported_unless_the_output_is_a_marker() {
+fn an_input_that_grows_during_its_command_is_outdated_unless_the_output_is_a_marker() {
     let user = User::new();
     user.write("a", "1\n");
 
     let line = "worker run --quiet --output {}.out 'cp {} {out}; echo 2 >> {}' ::: a";
     user.bash(line)
-        .expect(0)
-        .says("`a` changed while its command ran");
+        .expect(1)
+        .says("grew while `a.out` was made");
 
     let line = "worker run --quiet --output {}.done 'echo 3 >> {} && touch {out}' ::: a";
     assert_eq!(user.bash(&format!("{line}; {line}")).expect(0).stderr, "");
@@ -94,15 +94,13 @@ fn an_input_that_changes_during_its_command_is_reported_unless_the_output_is_a_m
 
 #[test]
 #[ignore = "slow"]
-fn another_command_is_counted_and_force_keeps_the_old_file_until_it_succeeds() {
+fn force_keeps_the_old_file_until_it_succeeds() {
     let user = User::new();
     user.bash(&format!("echo 1 > a; {COPY}")).expect(0);
     let other = "--retries 0 --output {}.out 'echo new {} > {out}; test -e go' ::: a";
 
-    let skipped = user.bash(&format!("worker run {other}")).expect(0);
-    skipped
-        .says("another command made 1 skipped file")
-        .says("--force");
+    let skipped = user.bash(&format!("worker run {other}")).expect(1);
+    skipped.says("another command has made `a.out`");
 
     let listed = stdout(
         &user,
@@ -156,7 +154,7 @@ fn a_column_that_only_names_the_output_is_no_input_file() {
 
 #[test]
 #[ignore = "slow"]
-fn only_force_replaces_a_directory_and_sets_aside_one_that_was_not_made_here() {
+fn force_replaces_a_directory_and_sets_aside_one_that_was_not_made_here() {
     let user = User::new();
     let line = "--output out/{} 'mkdir {out}; cp {} {out}/copy' :::";
     user.bash(&format!(
@@ -166,8 +164,8 @@ fn only_force_replaces_a_directory_and_sets_aside_one_that_was_not_made_here() {
 
     let changed = user.bash(&format!("echo 22 > a; worker run --quiet {line} a"));
     let changed = changed
-        .expect(0)
-        .says("`a` has changed, but its output `out/a`");
+        .expect(1)
+        .says("the input file of the directory `out/a` has changed");
     assert!(!changed.stderr.contains("--force"), "{changed}");
     assert_eq!(stdout(&user, "ls out/a"), "copy\nnotes\n");
 

@@ -75,7 +75,7 @@ $ worker run --resume 2>&1 | wc -l
 fn an_older_file_completes_an_input_that_a_job_has_not_reached_unless_it_was_forced() {
     check(
         r"
-$ touch b c; copy 'b c'; copy 'a b c' --halt 1; states
+$ touch b c; copy 'b c'; copy 'a b c' --halt soon,done=1; states
 done unfinished
 $ touch a; copy 'a b c'; states
 done done done
@@ -115,7 +115,7 @@ fn the_file_of_another_command_completes_no_job() {
     check(
         r"
 $ copy a -q $TASK_QUEUE; worker run --output {}.bak 'echo no {} > {out}' ::: a; copy a; states
-failed done done
+failed done outdated
 $ echo real > a; worker run --resume $TASK_QUEUE; cat a.bak
 real
 ",
@@ -229,16 +229,16 @@ $ cat $(sed -n 's/.* saved as lines in //p' log)
 }
 
 #[test]
-fn only_another_value_that_the_command_gets_causes_a_note() {
+fn only_another_value_that_the_command_gets_makes_an_output_outdated() {
     check(
         r"
-$ row() { printf 'id,file,day,unused\n%s\n' $1 > rows.csv; worker run --csv rows.csv --output {id}.txt 'echo {day} {file.} > {out}' 2>&1 | grep -c 'another command made' | cat; }
+$ row() { printf 'id,file,day,unused\n%s\n' $1 > rows.csv; worker run --csv rows.csv --output {id}.txt 'echo {day} {file.} > {out}' 2>&1 | grep -c 'another value' | cat; }
 $ mkdir in; touch in/a.x; for cells in in/a.x,1/2/27,u $PWD/in/a.x,1/2/27,u ./in/a.x,1/2/27,v in/a.x,3/2/27,u; do row 1,$cells; done | xargs
 0 0 0 1
 $ rm -r in; row 1,in/a.x,1/2/27,u; cat 1.txt
 0
 1/2/27 in/a
-$ size() { worker run $2 --output {1}.out 'echo {2} > {out}' ::: a ::: $1 2>&1 | grep -c 'another command made'; }
+$ size() { worker run $2 --output {1}.out 'echo {2} > {out}' ::: a ::: $1 2>&1 | grep -c 'another value'; }
 $ (size 100; size 100; size 200; size 200 --force; size 200) | xargs
 0 0 1 0 0
 $ (size v1/m --force; mkdir -p v1/m v2/m; size ./v1/m/; size $(pwd -P)/v1/m; size v2/m) | xargs

@@ -55,7 +55,7 @@ fn no_message_in_a_log_repeats_the_command() {
         "to continue with the new list instead",
         "to use the new list",
         "changes",
-        "without --resume and -q: worker run",
+        "is outdated",
         "to continue that job instead",
         "starting a new job, because",
         "going back to job",
@@ -227,7 +227,7 @@ fn a_terminal_shows_the_command() {
     assert_eq!(code, 0, "{screen}");
     assert!(screen.contains(": true SECRET {}"), "{screen}");
 
-    let edited = user.command(&line.replace("SECRET", "OTHER"));
+    let edited = user.command(&line.replace("true SECRET", "--changed skip true OTHER"));
     let (_, screen) = Terminal::run(&edited, 200, 24).ended();
     assert!(screen.contains("it was: true SECRET {}"), "{screen}");
 }

@@ -93,7 +93,8 @@ fn log_of_continued_job(between: &str, variables: &str) -> String {
     let script = format!(
         "limit='--max-tasks 2'; worker {line}; {between}; limit=; {variables} worker {line}"
     );
-    user.bash(&script).expect(0);
+    user.bash(&format!("{script}; echo exit code $? >> log"))
+        .expect(0);
     read(&user, "log")
 }
 
@@ -108,10 +109,13 @@ fn a_requeue_that_has_emptied_the_output_is_reported() {
         (": > log", "", false),
     ] {
         let log = log_of_continued_job(between, variables);
-        let warning = "the output of 2 finished inputs is gone, and finished inputs do not run again; if that is \
-            Slurm's output file, give sbatch --open-mode=append";
-        assert_eq!(log.contains(warning), is_reported, "{between}: {log}");
-        assert_eq!(log.contains("warning"), is_reported, "{between}: {log}");
+        let advice = "give sbatch --open-mode=append; nothing has run\nexit code 1";
+        assert_eq!(log.contains(advice), is_reported, "{between}: {log}");
+        assert_eq!(
+            log.contains("exit code 0"),
+            !is_reported,
+            "{between}: {log}"
+        );
     }
 }
 

@@ -4,10 +4,21 @@ use crate::env::{self, Ended};
 impl User {
     /// Runs a script in which `call` is a quiet cron line, and `pause` lets the clock of the files advance.
     fn cron(&self, script: &str) -> Ended {
+        self.cron_with_code(script, 0)
+    }
+
+    fn cron_with_code(&self, script: &str, code: i32) -> Ended {
         let functions =
             "call() { worker run --quiet -k --resume \"$@\"; }; pause() { sleep 0.02; }";
         self.long_bash(&format!("set -e; {functions}; {script}"))
-            .expect(0)
+            .expect(code)
+    }
+
+    /// Returns the output of a script that fails with one line about outdated inputs, which has `text`.
+    fn outdated(&self, script: &str, text: &str) -> String {
+        let ended = self.cron_with_code(script, 1).says("outdated").says(text);
+        assert_eq!(ended.stderr.lines().count(), 1, "{ended}");
+        ended.stdout.trim().to_owned()
     }
 
     fn silently(&self, script: &str) -> String {
@@ -47,8 +58,11 @@ fn a_changed_link_continues_the_job_and_the_real_directories_keep_their_own() {
     assert_eq!(user.silently(&within("latest")), "mon mon");
     user.silently("ln -sfn tue latest");
     assert_eq!(user.silently(&within("mon")), "");
-    assert_eq!(user.warned(&within("latest"), "skipping 2 inputs"), "");
-    assert_eq!(user.silently(&within("latest")), "");
+    assert_eq!(user.outdated(&within("latest"), "2 inputs"), "");
+    assert_eq!(
+        user.silently("cd latest; call --changed skip-all cat ::: a b"),
+        ""
+    );
     assert_eq!(user.silently(&within("tue")), "tue tue");
     user.silently("ln -sfn wed latest");
     assert_eq!(user.silently(&within("wed")), "wed wed");
@@ -113,30 +127,10 @@ fn a_group_that_is_run_by_hand_does_not_hide_a_list_that_has_grown() {
 }
 
 #[test]
-fn a_short_list_does_not_use_up_the_warning_about_other_files() {
+fn a_short_list_accepts_no_change_of_other_files() {
     let user = User::new();
-    user.silently("mkdir one two; touch one/{a,b,c,d,x}; pause; touch two/{a,b,c,d,x}; ln -s one link; cd link; call echo ::: a b c d");
-    assert_eq!(
-        user.silently("cd link; pause; touch b; pause; call echo ::: a"),
-        ""
-    );
-    assert_eq!(user.warned("cd link; call echo ::: a b c d", ": `b`;"), "");
-    assert_eq!(
-        user.silently("ln -sfn two link; cd link; call echo ::: x"),
-        "x"
-    );
-    let warned = user
-        .cron("cd link; call echo ::: a b c d x")
-        .says("4 inputs");
-    let listing = warned
-        .stderr
-        .split([' ', ';'])
-        .find(|it| it.ends_with("/changed"))
-        .unwrap();
-    assert_eq!(
-        user.silently(&format!("worker run --quiet -k echo :::: {listing}")),
-        "a b c d"
-    );
+    user.silently("touch a b; call echo ::: a b; echo new > b; call --changed skip-all echo ::: a");
+    assert_eq!(user.outdated("call echo ::: a b", "`b`"), "");
 }
 
 #[test]
@@ -270,7 +264,7 @@ fn a_call_says_whether_it_continues_a_job_or_starts_one() {
 }
 
 #[test]
-fn another_value_of_a_variable_is_reported_once_and_not_stored() {
+fn another_value_of_a_variable_is_outdated_and_not_stored() {
     let user = User::new();
     let call = |values: &str| format!("export {values}; call 'echo {{}} $PLACE $API_TOKEN' ::: a");
     assert_eq!(
@@ -279,18 +273,14 @@ fn another_value_of_a_variable_is_reported_once_and_not_stored() {
     );
     user.silently(&call("PLACE=eastern API_TOKEN=2"));
 
-    user.warned(
+    user.outdated(
         &call("PLACE=western API_TOKEN=3"),
-        "another value of $PLACE;",
+        "$PLACE had another value",
     );
     user.silently(&call("PLACE=eastern API_TOKEN=4"));
+    user.silently("PLACE=western call --changed skip 'echo {} $PLACE $API_TOKEN' ::: a");
     user.silently(&call("PLACE=western API_TOKEN=5"));
     user.bash("grep -r western ../state").expect(1);
-
-    let name = env::unique("named");
-    user.silently(&format!(
-        "export PLACE; for PLACE in 1 2; do call -q {name} 'echo {{}} $PLACE' ::: a; done"
-    ));
 }
 
 #[test]
@@ -333,27 +323,28 @@ fn a_job_that_has_lost_its_memory_says_so() {
 
 #[test]
 #[ignore = "slow"]
-fn a_skipped_file_that_has_changed_is_named_once() {
+fn a_file_that_the_command_has_edited_is_outdated_only_after_a_further_change() {
     let user = User::new();
-    let call = "call 'echo edited >> {}; echo {}' ::: in/*";
+    let line = "'echo edited >> {}; echo {}' ::: in/*";
     user.silently(&format!(
-        "mkdir in next; touch in/a in/b in/c spare next/a next/b; {call}; {call}"
+        "mkdir in next; touch in/a in/b in/c spare next/a; echo b > next/b; call {line}; call {line}"
     ));
+
     for (change, text) in [
-        (
-            "echo more >> in/a",
-            "skipping 1 input whose file is new or has changed: `in/a`;",
-        ),
-        ("mv spare in/b", ": `in/b`;"),
-        ("touch -d yesterday in/b in/c", "2 inputs"),
-        ("mv in old; mv next in", ": `in/a`, `in/b`;"),
+        ("echo more >> in/a", "1 input is outdated: `in/a`"),
+        ("mv spare in/b", "`in/b`"),
+        ("mv in old; mv next in", "2 inputs"),
     ] {
-        assert_eq!(user.warned(&format!("pause; {change}; {call}"), text), "");
-        assert_eq!(user.silently(call), "");
+        assert_eq!(user.outdated(&format!("{change}; call {line}"), text), "");
+        assert_eq!(
+            user.silently(&format!("call --changed skip-all {line}; call {line}")),
+            ""
+        );
     }
-    // The warning's advice leaves nothing to warn about.
-    let redo = "pause; touch in/a; worker run --quiet 'echo edited >> {}; echo {}' ::: in/a";
-    assert_eq!(user.silently(&format!("{redo}; {call}")), "in/a");
+
+    // A run by hand leaves nothing outdated.
+    let redo = "echo new > in/a; worker run --quiet 'echo edited >> {}; echo {}' ::: in/a";
+    assert_eq!(user.silently(&format!("{redo}; call {line}")), "in/a");
 }
 
 #[test]
@@ -380,8 +371,7 @@ fn a_new_file_that_takes_a_finished_name_during_the_call_is_reported() {
                 rm {}'";
     user.silently(&format!("touch a b; {call} ::: a b >> log"));
 
-    user.warned(&format!("{call} ::: a"), ": `a`;");
-    user.silently(&format!("{call} ::: a"));
+    user.outdated(&format!("{call} ::: a"), "`a`");
 }
 
 #[test]
@@ -399,38 +389,28 @@ fn a_job_without_whole_fingerprints_gets_them_when_it_skips_its_inputs() {
         let user = User::new();
         let call = "call echo ::: a";
         user.silently(&format!(
-            "touch a; {call}; file=$(echo ../state/work-queue/jobs/*/*/fingerprints); {damage}"
+            "touch a; {call}; file=$(echo ../state/work-queue/jobs/*/*/files); {damage}"
         ));
 
         assert_eq!(user.silently(call), "");
-        user.warned(&format!("echo more > a; {call}"), ": `a`;");
+        user.outdated(&format!("echo more > a; {call}"), "`a`");
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn the_line_in_the_warning_redoes_the_changed_files() {
-    for (line, names, advice) in [
-        ("'cp {} out/{}'", "a b c d", "without --resume and -q: "),
-        (
-            "--output out/{} cp {} {out}",
-            "a",
-            "only in a new job, without --resume: ",
-        ),
-    ] {
+fn changed_run_redoes_the_changed_files_with_or_without_output() {
+    for line in ["'cp {} out/{}'", "--output out/{} cp {} {out}"] {
         let user = User::new();
-        let call = format!("call {line} ::: a b c d");
-        user.silently(&format!("mkdir out; touch a b c d; {call}"));
+        let call = |options: &str| format!("call {options} {line} ::: a b c d");
+        user.silently(&format!(
+            "mkdir out; touch a b c d; {}; echo new | tee a c",
+            call("")
+        ));
 
-        let warned = user.cron(&format!("pause; echo new | tee {names}; {call}"));
-        let (_, redo) = warned.stderr.split_once(advice).unwrap();
-        let command = line.strip_prefix("--output out/{} ").unwrap_or(line);
-        user.bash(&redo.replace("<COMMAND>", command)).expect(0);
-
-        assert_eq!(
-            user.silently(&format!("{call}; cat out/*")),
-            user.silently(&format!("cat {names}"))
-        );
+        user.outdated(&call(""), "2 inputs");
+        let redone = format!("{}; {}; cat out/*", call("--changed run"), call(""));
+        assert_eq!(user.silently(&redone), "new new");
     }
 }
 
@@ -439,22 +419,23 @@ fn the_line_in_the_warning_redoes_the_changed_files() {
 fn a_column_may_name_the_changed_file() {
     let user = User::new();
     user.write("rows", "size,file\n1,a\n");
+    user.write("a", "");
     for line in [
         "echo {2} ::: 1 ::: a",
         "--colsep , echo {2} ::: 1,a",
         "--csv rows -- echo {file}",
     ] {
-        assert_eq!(user.silently(&format!("touch a; call {line}")), "a");
-        user.warned(&format!("pause; touch a; call {line}"), ": `a`;");
+        assert_eq!(user.silently(&format!("call {line}")), "a");
+        user.outdated(&format!("echo more >> a; call {line}"), "`a`");
     }
 }
 
 #[test]
-fn the_warning_about_a_changed_file_also_comes_beside_work() {
+fn a_changed_file_is_also_found_beside_work() {
     let user = User::new();
     user.silently("touch z; call echo ::: z");
-    let pipe = "pause; touch z; { echo new; sleep 0.3; echo z; } | call echo {}";
-    assert_eq!(user.warned(pipe, ": `z`;"), "new");
+    let pipe = "echo more > z; { echo new; sleep 0.3; echo z; } | call echo {}";
+    assert_eq!(user.outdated(pipe, "`z`"), "new");
 }
 
 #[test]

@@ -155,7 +155,7 @@ fn the_file_digests_of_a_ledger_show_a_changed_input() {
     assert_eq!([unchanged.stdout, unchanged.stderr], ["", ""]);
 
     user.write("y", "longer\n");
-    user.bash(&line).expect(0).says("`y`").says("changed");
+    user.bash(&line).expect(1).says("`y`").says("changed");
 }
 
 /// The list was `p q r`. The output of `p` has come back, and `q` was running.

@@ -17,9 +17,6 @@ use std::fs;
 /// The line for `rows.csv`, whose columns are `name`, `file` and `label`.
 const COPY_ROWS: &str = "worker run --csv rows.csv --output {name}.o 'cp {file} {out}; : {label}'";
 
-/// What a summary says about an output whose stamp has other values.
-const OTHER_VALUES: &str = "another command";
-
 const BACKUP_HISTORY: [&str; 3] = [
     r#"{"version":1,"writer":"01a2e02e-f0d7-7247-ad8b-0ebbe835e77d","host":"vm","pid":3329,"time_ms":1799057502439,"first":0,"last":true,"batch":{"id":"7298eba0a4c1","published":2,"confirmed":2}}
 "#,
@@ -86,12 +83,9 @@ fn stamped_copy(output: &str, time: &str, text: &str) -> User {
 
 /// Checks that `line` skips its only input if `$label` is `stamped`, and reports another label as a change.
 fn check_label(user: &User, line: &str, stamped: &str) {
-    for (label, is_changed) in [(stamped, false), ("large", true)] {
-        let ended = user.bash(&format!("label={label}; {line}"));
-
-        let ended = ended.expect(0).says("0 done, 1 up to date");
-        assert_eq!(ended.stderr.contains(OTHER_VALUES), is_changed, "{ended}");
-    }
+    let call = |label| user.bash(&format!("label={label}; {line}"));
+    call(stamped).expect(0).says("0 done, 1 up to date");
+    call("large").expect(1).says("another value in its row");
 }
 
 /// Returns a line that writes the row `name` with `$label`, and runs that row.

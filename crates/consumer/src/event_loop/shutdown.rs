@@ -35,10 +35,6 @@ impl EventLoop<'_> {
         self.reporter.hide_progress();
         self.close_history(exit.reason);
 
-        for text in self.executor.last_warnings() {
-            self.reporter.warn_always(&text);
-        }
-
         let problems = self.close_persistent_commands();
         let impact = self.report_closing_problems(problems);
 

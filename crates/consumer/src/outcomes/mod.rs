@@ -10,8 +10,8 @@ use std::collections::{HashMap, VecDeque};
 use std::time::UNIX_EPOCH;
 use wq_queue::task::Batches;
 use wq_slots::sink::{
-    Ending, Failure, HaltAction, Notice, OutcomeSink, Output, Progress, Receipt, StoredFile,
-    TaskOutcome, WantedFiles,
+    Ending, Failure, HaltAction, Notice, OutcomeSink, Output, OutputRemark, Progress, Receipt,
+    StoredFile, TaskOutcome, WantedFiles,
 };
 use wq_slots::{DeliveredTask, ExitStatus, RunOutput};
 
@@ -140,6 +140,11 @@ impl<'a> Outcomes<'a> {
     /// Stores the output of the command that has exited in `slot`. `output` is `None` if the worker prints the
     /// output itself.
     pub(crate) fn on_exit(&mut self, slot: usize, output: Option<Output>, run: &RunOutput) {
+        if let Some(error) = run.extra_files_error.clone() {
+            self.sink
+                .report(&Progress::ExtraFiles(error), &Output::default());
+        }
+
         let has_failed = run.outcome.status != ExitStatus::Exit(0);
         let exited = Exited {
             is_line_open: run.output.is_line_open && output.is_some(),
@@ -223,11 +228,6 @@ impl<'a> Outcomes<'a> {
         ending: Ending,
         failure: Option<Box<Failure>>,
     ) -> TaskOutcome {
-        let attempt = if self.sink.settings().wants_attempts {
-            Some(describe::attempt(job, event, &self.config.core.host).into())
-        } else {
-            None
-        };
         let (is_up_to_date, remark) = match *event {
             TaskEvent::Done {
                 is_up_to_date,
@@ -235,6 +235,19 @@ impl<'a> Outcomes<'a> {
                 ..
             } => (is_up_to_date, remark),
             _ => (false, None),
+        };
+
+        // The run's summary names an outdated output, which it finds by the attempt's body.
+        let is_outdated = matches!(remark, Some(OutputRemark::Outdated(_)));
+        let ending = if is_outdated {
+            Ending::Outdated
+        } else {
+            ending
+        };
+        let attempt = if self.sink.settings().wants_attempts || is_outdated {
+            Some(describe::attempt(job, event, &self.config.core.host).into())
+        } else {
+            None
         };
 
         TaskOutcome {

@@ -197,7 +197,10 @@ impl<'a> Reporter<'a> {
         let Some(text) = task_events::failure(&self.settings, job, event) else {
             return;
         };
-        if self.report.is_verbose() || self.retries.is_news(job, event) {
+
+        // A template can give thousands of inputs the output of another input. The summary reports them.
+        let has_rival = headers::count(&job.task, headers::SAME_OUTPUT_AS) > 0;
+        if self.report.is_verbose() || (!has_rival && self.retries.is_news(job, event)) {
             self.warn(&text);
         }
     }

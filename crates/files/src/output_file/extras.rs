@@ -4,7 +4,7 @@ use super::file_info::{FileInfo, Version};
 use super::rules::{self, Facts, Fate, Found};
 use super::stamp::{Role, Stamp};
 use super::target::{Survey, Target};
-use super::{name_digest, tree};
+use super::{enumerated, name_digest, staging, tree};
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -164,4 +164,28 @@ fn version_of(path: &Path, file: &FileInfo) -> Version {
     } else {
         file.version
     }
+}
+
+/// Returns the names of those `extras` that need a decision of the user's. Empty directories do not, and neither do the
+/// files that NFS and macOS put beside other files.
+pub(super) fn names_to_decide(extras: &[PathBuf]) -> Vec<PathBuf> {
+    let is_of_system = |name: &PathBuf| {
+        let name = name.as_os_str().as_encoded_bytes();
+        name.starts_with(b".nfs") || name.starts_with(b"._")
+    };
+
+    let with_content = extras
+        .iter()
+        .filter(|extra| !extra.is_dir() || staging::has_files(extra));
+    let names = with_content.filter_map(|extra| extra.file_name().map(PathBuf::from));
+    names.filter(|name| !is_of_system(name)).collect()
+}
+
+/// Returns the error for extra files with these `names`, about which the user has not decided.
+pub(crate) fn describe_undecided(names: &[PathBuf]) -> String {
+    format!(
+        "the command has written {} beside its output; add `--extra-files keep` if the output needs such files, or \
+         `--extra-files delete` if not",
+        enumerated(names)
+    )
 }

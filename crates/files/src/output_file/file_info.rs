@@ -4,11 +4,12 @@ use rustix::fs::FileType;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use std::time::UNIX_EPOCH;
 
 const SECOND: i128 = 1_000_000_000;
 
 /// Tells the versions of a file apart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, serde::Deserialize, PartialEq, Eq, serde::Serialize)]
 pub(super) struct Version {
     pub size: u64,
     /// The time of the last modification, in nanoseconds since 1970.
@@ -31,6 +32,8 @@ pub(super) struct FileInfo {
     pub version: Version,
     /// The device and the inode number.
     pub identity: (u64, u64),
+    /// When the file was created, if the disk records that. A new file often gets the inode number of a deleted file.
+    pub created: Option<i128>,
     pub links: u64,
 }
 
@@ -51,12 +54,26 @@ impl FileInfo {
         Self::read(path, Links::Keep)
     }
 
+    /// Describes the file to which `path` leads, or else the dangling link of that name.
+    pub(super) fn of_file_or_link(path: &Path) -> Option<Self> {
+        let entry = Self::of_entry(path)?;
+        if entry.kind != FileType::Symlink {
+            return Some(entry);
+        }
+        Self::of(path).or(Some(entry))
+    }
+
     pub(super) fn is_file(&self) -> bool {
         self.kind == FileType::RegularFile
     }
 
     pub(super) fn is_directory(&self) -> bool {
         self.kind == FileType::Directory
+    }
+
+    /// Returns what identifies the file under any name, even after a reboot has changed the number of its device.
+    pub(super) fn birth(&self) -> (u64, Option<i128>) {
+        (self.identity.1, self.created)
     }
 
     /// Describes the file at `path`, past the cache of a network file system. Returns `None` if that fails.
@@ -68,13 +85,19 @@ impl FileInfo {
         let mut flags = AtFlags::STATX_FORCE_SYNC;
         flags.set(AtFlags::SYMLINK_NOFOLLOW, links == Links::Keep);
 
-        let file = match statx(CWD, path, flags, StatxFlags::BASIC_STATS) {
+        let file = match statx(
+            CWD,
+            path,
+            flags,
+            StatxFlags::BASIC_STATS | StatxFlags::BTIME,
+        ) {
             Ok(file) => file,
             // Old kernels and some containers have no `statx`.
             Err(Errno::NOSYS | Errno::PERM) => return Self::read_cached(path, links),
             Err(_) => return None,
         };
 
+        let has_birth = StatxFlags::from_bits_retain(file.stx_mask).contains(StatxFlags::BTIME);
         Some(Self {
             kind: FileType::from_raw_mode(file.stx_mode.into()),
             version: Version {
@@ -85,6 +108,8 @@ impl FileInfo {
                 makedev(file.stx_dev_major, file.stx_dev_minor),
                 file.stx_ino,
             ),
+            created: has_birth
+                .then(|| nanoseconds(file.stx_btime.tv_sec, file.stx_btime.tv_nsec.into())),
             links: file.stx_nlink.into(),
         })
     }
@@ -106,6 +131,10 @@ impl FileInfo {
             kind if kind.is_symlink() => FileType::Symlink,
             _ => FileType::Unknown,
         };
+        let created = file
+            .created()
+            .ok()
+            .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
         Some(Self {
             kind,
             version: Version {
@@ -113,6 +142,7 @@ impl FileInfo {
                 modified: nanoseconds(file.mtime(), file.mtime_nsec()),
             },
             identity: (file.dev(), file.ino()),
+            created: created.and_then(|time| time.as_nanos().try_into().ok()),
             links: file.nlink(),
         })
     }

@@ -1,8 +1,10 @@
-//! The digest by which a stamp remembers the command that has made an output, and the values that it got.
+//! The digests by which an output remembers the command that has made an output, and the values that it got.
 
 use super::short_digest;
+use memchr::memmem;
+use std::cmp::Reverse;
 use std::env;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Component, Path, PathBuf};
 
@@ -43,8 +45,65 @@ pub(super) fn with_values(
     command ^ (short_digest(&text) & VALUE_BITS)
 }
 
+/// Returns the digest of `values`, in which paths have lost their spelling. Values that name one of the `files`, which are
+/// spelled that way too, count as empty.
+pub(super) fn plain_digest(values: &[Vec<u8>], files: &[PathBuf]) -> u64 {
+    let mut text = Vec::new();
+    for value in values {
+        let typed = Path::new(OsStr::from_bytes(value));
+        let plain = without_spelling(typed, Prefix::Any);
+
+        // In any other text, as in `s/a//g`, each slash counts.
+        let is_path = || {
+            value.starts_with(b"./") || plain.is_absolute() != typed.is_absolute() || typed.exists()
+        };
+        if !files.contains(&plain) {
+            text.extend(if is_path() {
+                plain.as_os_str().as_bytes()
+            } else {
+                value
+            });
+        }
+        text.push(0);
+    }
+    short_digest(&text)
+}
+
+/// Returns a digest of `command` that stays the same if its project moves. `directories` are the paths of its working
+/// directory, which a shell may have put into the command as `$PWD`.
+pub fn portable_digest(command: &[OsString], mut directories: [PathBuf; 2]) -> u64 {
+    // One path may end in the other, as `/private/tmp` does in `/tmp`.
+    directories.sort_by_key(|directory| Reverse(directory.as_os_str().len()));
+
+    let mut text = command.join("\0".as_ref()).into_encoded_bytes();
+    for directory in directories.iter().filter(|path| path.parent().is_some()) {
+        text = without_path(&text, directory.as_os_str().as_bytes());
+    }
+    short_digest(&text)
+}
+
+/// Replaces `path` in `text` with two NULs, except where its last name goes on.
+fn without_path(text: &[u8], path: &[u8]) -> Vec<u8> {
+    let continues_name =
+        |byte: &u8| byte.is_ascii_alphanumeric() || !byte.is_ascii() || b"._-".contains(byte);
+
+    let mut result = Vec::new();
+    let mut copied = 0;
+    for start in memmem::find_iter(text, path) {
+        let end = start + path.len();
+        if !text.get(end).is_some_and(continues_name) {
+            result.extend_from_slice(&text[copied..start]);
+            result.extend_from_slice(b"\0\0");
+            copied = end;
+        }
+    }
+
+    result.extend_from_slice(&text[copied..]);
+    result
+}
+
 /// Spells a `value` that may be a path relative to the working directory, without `./` and a final slash.
-fn without_spelling(value: &Path, prefix: Prefix) -> PathBuf {
+pub(super) fn without_spelling(value: &Path, prefix: Prefix) -> PathBuf {
     let parts = below_working_directory(value, prefix)
         .unwrap_or(value)
         .components();

@@ -1,16 +1,18 @@
 //! Implements `--output`, which ensures that the output file of an input is either complete or absent.
 //!
-//! `rules` has the decisions as pure functions. An input runs if its files have changed, which the output's `stamp`
-//! shows. A file that may be the only copy of something is set aside instead of deleted. For an old output the stamp
-//! shows that too, and for a failed attempt the `inventory` of its input files does.
+//! `rules` has the decisions as pure functions. An input runs if its files have changed, and is outdated if something else
+//! has. The output's `stamp` and its `details` show both, and `origin` compares them with the input. A file that may be the
+//! only copy of something is set aside instead of deleted. For an old output the stamp shows that too, and for a failed
+//! attempt the `inventory` of its input files does.
 //!
 //! `target` finds an input's output and gathers the facts. An `attempt` lets the command write into a `staging`
 //! directory, and a `replacement` commits the result with any `extras`. `leftovers` deals with the directories of
 //! attempts that have ended. The only state is in those directories and in the stamp, so a second delivery of a task is
 //! harmless. `fit` decides whether a full disk or the input is to blame for a failed write, and `sharing` whether a
-//! changed file deserves a `warning`.
+//! file that has grown belongs to one input.
 
 mod attempt;
+mod details;
 mod extras;
 mod file_info;
 mod fit;
@@ -18,6 +20,7 @@ mod inventory;
 mod leftovers;
 mod maker;
 mod mark;
+mod origin;
 mod replacement;
 mod rules;
 mod settings;
@@ -33,13 +36,14 @@ mod warning;
 mod tests;
 
 pub use attempt::{Attempt, AttemptEnd, CannotStart, CommandEnd, Start};
+pub(crate) use extras::describe_undecided;
 pub(crate) use fit::Fit;
+pub use maker::portable_digest;
 pub use rules::Skip;
 pub use settings::{ExtraFiles, OutputSettings};
 pub(crate) use staging::is_attempts_name;
 pub use staging::mentions_attempts;
-pub(crate) use target::is_extra_file;
-pub use target::{Owner, Target, owner_of};
+pub use target::{Owner, Target, is_extra_file, owner_of};
 pub(crate) use tree::{remove as remove_tree, replace as move_tree};
 pub use warning::Warning;
 pub(crate) use warning::enumerated;

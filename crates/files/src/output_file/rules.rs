@@ -1,6 +1,8 @@
 //! The rules of `--output`, without I/O: [`judge`] decides whether an input runs, [`fate_of_old_output`] what happens to
 //! the output that it replaces, and [`fate_of_attempt`] what happens to the other files of its attempt.
 
+use wq_base::outdated::{Cause, OnChange, Resolution};
+
 /// What exists under the output's final name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Found {
@@ -23,6 +25,8 @@ pub(super) enum Inputs {
     Same,
     /// Some input files are gone, and the others are unchanged.
     Fewer,
+    /// The input files are as the command has left them, but one grew while the command ran.
+    Grown,
     Changed,
 }
 
@@ -33,6 +37,12 @@ pub(super) struct Origin {
     pub is_same_command: bool,
     /// Whether the command got other columns or fields than it would now.
     pub has_other_values: bool,
+    /// Whether the output was made for an input of another name, and not just for a file that has moved since.
+    pub is_other_input: bool,
+    /// Whether a file or another input that the output was made from cannot be found any more.
+    pub is_source_gone: bool,
+    /// Whether the output is a directory that may hold more than the command has put there.
+    pub may_hold_later_work: bool,
     /// Whether something that the input named was lost while the command ran.
     pub has_consumed: bool,
     /// Whether the output still has the size and the time that the command has given it.
@@ -50,25 +60,28 @@ pub(super) struct Facts {
     /// Whether the output is a directory that contains a file which the input names.
     pub holds_input: bool,
     pub is_forced: bool,
+    pub on_change: Option<OnChange>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Decision {
     Make,
     Skip(Skip),
-    /// `--force` would replace a directory that contains the input.
+    /// The output is to be made again, but is a directory that contains the input.
     Refuse,
 }
 
-/// Why an input succeeds without running.
+/// Why an input does not run.
 #[derive(Clone, Copy, Debug, serde::Deserialize, PartialEq, Eq, serde::Serialize)]
 pub enum Skip {
     UpToDate,
-    /// The output is up to date, but another command has made it.
-    OtherCommand,
+    /// The output is outdated, and the user has not decided what happens to it. This is the only skip that is no success.
+    Outdated(Cause),
+    /// The output is outdated, and `--changed` accepts it.
+    Accepted,
     /// The output is the input file itself.
     InPlace,
-    /// The input has changed, but the output is a directory, which may hold the user's later work.
+    /// The output is a directory without a stamp, and is older than its input. Its time says too little to replace it.
     StaleDirectory,
 }
 
@@ -85,34 +98,72 @@ pub(super) fn judge(facts: Facts) -> Decision {
         return Decision::Skip(skip);
     }
 
-    if facts.is_forced && facts.holds_input {
-        Decision::Refuse
-    } else if facts.is_forced {
+    let decision = if facts.is_forced {
         Decision::Make
     } else {
         judge_without_force(facts)
+    };
+    if decision == Decision::Make && facts.holds_input {
+        return Decision::Refuse;
+    }
+    decision
+}
+
+/// Without an option, only a file whose input files have changed is made again. A directory may hold the user's later
+/// work.
+fn judge_without_force(facts: Facts) -> Decision {
+    let cause = match facts.origin {
+        Some(origin) if origin.is_intact => {
+            if origin.inputs == Inputs::Changed && !facts.found.is_directory() {
+                return Decision::Make;
+            }
+            why_outdated(origin)
+        }
+        // As under make, `touch` decides whether an output is up to date with its input files.
+        Some(origin) if !facts.is_older_than_input => why_other_recipe(origin),
+        _ => return judge_by_time(facts),
+    };
+
+    let Some(cause) = cause else {
+        return Decision::Skip(Skip::UpToDate);
+    };
+    match cause.resolve(facts.on_change) {
+        Resolution::Run => Decision::Make,
+        Resolution::Accept => Decision::Skip(Skip::Accepted),
+        Resolution::Undecided => Decision::Skip(Skip::Outdated(cause)),
     }
 }
 
-/// Without `--force`, only a stale file is made again. A directory may hold the user's later work.
-fn judge_without_force(facts: Facts) -> Decision {
-    // As under make, `touch` decides whether an output is up to date.
-    let origin = facts.origin.filter(|origin| origin.is_intact);
-    let is_stale = match origin {
-        Some(origin) => origin.inputs == Inputs::Changed,
-        None => facts.is_older_than_input,
-    };
-    let is_from_other_command =
-        origin.is_some_and(|origin| !origin.is_same_command || origin.has_other_values);
-
-    if is_stale && facts.found.is_directory() {
-        Decision::Skip(Skip::StaleDirectory)
-    } else if is_stale {
-        Decision::Make
-    } else if is_from_other_command {
-        Decision::Skip(Skip::OtherCommand)
-    } else {
+fn judge_by_time(facts: Facts) -> Decision {
+    if !facts.is_older_than_input {
         Decision::Skip(Skip::UpToDate)
+    } else if facts.found.is_directory() {
+        Decision::Skip(Skip::StaleDirectory)
+    } else {
+        Decision::Make
+    }
+}
+
+/// Of several causes, returns the hardest to accept, because accepting an output accepts all of them.
+fn why_outdated(origin: Origin) -> Option<Cause> {
+    match origin.inputs {
+        _ if origin.is_other_input => Some(Cause::OtherInput),
+        Inputs::Changed => Some(Cause::Directory),
+        Inputs::Grown => Some(Cause::Growth),
+        Inputs::Same | Inputs::Fewer => why_other_recipe(origin),
+    }
+}
+
+/// Returns the cause that does not depend on the input files, if there is one.
+fn why_other_recipe(origin: Origin) -> Option<Cause> {
+    if origin.is_other_input && origin.inputs != Inputs::Changed {
+        Some(Cause::OtherInput)
+    } else if !origin.is_same_command {
+        Some(Cause::Command)
+    } else if origin.has_other_values {
+        Some(Cause::Cell)
+    } else {
+        None
     }
 }
 
@@ -128,8 +179,9 @@ fn protect_input(facts: Facts) -> Option<Skip> {
 
     // A stamp with further input files shows that the file was made for another input.
     match origin.inputs {
-        Inputs::Fewer if origin.is_same_command => Some(Skip::UpToDate),
-        Inputs::Fewer => Some(Skip::InPlace),
+        Inputs::Fewer | Inputs::Grown if origin.is_same_command => Some(Skip::UpToDate),
+        Inputs::Fewer | Inputs::Grown => Some(Skip::InPlace),
+        _ if origin.is_other_input => Some(Skip::InPlace),
         Inputs::Same | Inputs::Changed => None,
     }
 }
@@ -146,8 +198,11 @@ pub(super) fn fate_of_old_output(facts: Facts) -> Fate {
     let may_be_only_copy = match (facts.found, facts.origin) {
         (Found::Nothing | Found::EmptyFile | Found::EmptyDirectory, _) => false,
         (found, None) => found.is_directory(),
-        (_, Some(origin)) if facts.is_forced => origin.inputs == Inputs::Fewer,
-        (_, Some(origin)) => origin.has_consumed || !origin.is_intact,
+        (_, Some(origin)) if origin.inputs == Inputs::Fewer || origin.is_source_gone => true,
+        (_, Some(_)) if facts.is_forced => false,
+        (_, Some(origin)) => {
+            origin.has_consumed || !origin.is_intact || origin.may_hold_later_work || facts.is_input
+        }
     };
 
     if may_be_only_copy {

@@ -17,7 +17,7 @@ const ATTRIBUTE: &str = "user.work-queue";
 const FORMAT: &str = "1";
 
 /// The longest stamp in bytes, which has room for about 100 input files. ext4 stores no more than 4 kB per file.
-const MAX_SIZE: usize = 4000;
+pub(super) const MAX_SIZE: usize = 4000;
 
 /// Stands last among the inputs of a stamp if something that the input named was lost while the command ran.
 pub(super) const CONSUMED: Version = Version {
@@ -76,39 +76,22 @@ impl Stamp {
             return false;
         }
 
-        let text = self.to_string();
-        if text.len() > MAX_SIZE {
-            return false;
-        }
+        self.overwrite(path)
+    }
 
-        let set = || lsetxattr(path, ATTRIBUTE, text.as_bytes(), XattrFlags::empty());
-        match set() {
-            Err(Errno::ACCESS) => with_write_permission(path, set).is_some_and(|set| set.is_ok()),
-            result => result.is_ok(),
-        }
+    /// Stamps the file at `path`, which is known to be an output, and returns whether that was possible.
+    pub(super) fn overwrite(&self, path: &Path) -> bool {
+        set_attribute(path, ATTRIBUTE, self.to_string().as_bytes())
+    }
+
+    pub(super) fn has_consumed(&self) -> bool {
+        self.inputs.last() == Some(&CONSUMED)
     }
 
     /// Whether the stamped output, which `file` describes, is unchanged. The size and time of a directory say little
     /// about its content, so a directory counts as unchanged.
     pub(super) fn is_intact(&self, file: &FileInfo) -> bool {
         file.is_directory() || self.own.matches(file.version)
-    }
-
-    /// Compares the `current` input files with the stamped ones. The stamp has no names, so the files are matched by
-    /// their order.
-    pub(super) fn compare(&self, current: &[Version]) -> Inputs {
-        let mut unmatched = self.inputs.iter();
-        for version in current {
-            if !unmatched.any(|stamped| stamped.matches(*version)) {
-                return Inputs::Changed;
-            }
-        }
-
-        if current.len() < self.inputs.len() {
-            Inputs::Fewer
-        } else {
-            Inputs::Same
-        }
     }
 
     fn parse(text: &str) -> Option<Self> {
@@ -147,6 +130,35 @@ impl fmt::Display for Stamp {
             )?;
         }
         Ok(())
+    }
+}
+
+/// Compares the `current` input files with the `stamped` ones. The files are matched by their order, so they may move.
+pub(super) fn compare(stamped: &[Version], current: &[Version]) -> Inputs {
+    let mut unmatched = stamped.iter();
+    for version in current {
+        if !unmatched.any(|stamped| stamped.matches(*version)) {
+            return Inputs::Changed;
+        }
+    }
+
+    if current.len() < stamped.len() {
+        Inputs::Fewer
+    } else {
+        Inputs::Same
+    }
+}
+
+/// Sets the extended attribute `name` of `path`, and returns whether that was possible.
+pub(super) fn set_attribute(path: &Path, name: &str, value: &[u8]) -> bool {
+    if value.len() > MAX_SIZE {
+        return false;
+    }
+
+    let set = || lsetxattr(path, name, value, XattrFlags::empty());
+    match set() {
+        Err(Errno::ACCESS) => with_write_permission(path, set).is_some_and(|set| set.is_ok()),
+        result => result.is_ok(),
     }
 }
 
@@ -214,7 +226,7 @@ mod tests {
             ("1@10 2@20 2@20", Inputs::Changed),
         ] {
             let versions: Vec<_> = current.split(' ').filter_map(parse_version).collect();
-            assert_eq!(stamp.compare(&versions), expected, "{current}");
+            assert_eq!(compare(&stamp.inputs, &versions), expected, "{current}");
         }
     }
 }

@@ -1,15 +1,17 @@
 //! The `--output` file of an input, and the facts that decide whether that file is made.
 
 use super::file_info::{FileInfo, Version, is_older};
-use super::maker::Prefix;
-use super::rules::{self, Decision, Facts, Found, Inputs, Origin};
+use super::mark::Mark;
+use super::rules::{self, Decision, Facts, Found, Skip};
 use super::settings::OutputSettings;
-use super::stamp::{CONSUMED, Role, Stamp};
-use super::{maker, parent, shown, tree};
+use super::stamp::{Role, Stamp};
+use super::warning::Warning;
+use super::{parent, shown, staging, tree};
 use std::ffi::OsStr;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use wq_base::escape;
+use wq_base::outdated::OnChange;
 use wq_template::OUT_COLUMN;
 
 pub struct Target<'a> {
@@ -97,24 +99,65 @@ impl<'a> Target<'a> {
             .any(|name| plain(name) == file)
     }
 
-    /// Whether the input would succeed without running.
-    pub fn is_skipped(&self) -> bool {
-        matches!(rules::judge(self.facts(&self.survey())), Decision::Skip(_))
+    /// Returns the values of the input that may name files.
+    pub fn names(&self) -> &[PathBuf] {
+        &self.names
     }
 
-    /// If the command would read the existing output as its input file, returns to whom that file belongs. The command
-    /// runs in `workdir`.
-    pub fn owner_of_own_input(&self, workdir: &Path) -> Option<Owner> {
-        let is_output = |name: &&PathBuf| {
-            name.file_name() == self.path.file_name()
-                && is_same_entry(&workdir.join(name), &workdir.join(&self.path))
-        };
+    /// Returns why the input would not run, or `None` if it would.
+    pub fn skip(&self) -> Option<Skip> {
+        match rules::judge(self.facts(&self.survey())) {
+            Decision::Skip(skip) => Some(skip),
+            Decision::Make | Decision::Refuse => None,
+        }
+    }
+
+    /// Whether the input would not run.
+    pub fn is_skipped(&self) -> bool {
+        self.skip().is_some()
+    }
+
+    /// Whether an earlier attempt has left something that the next attempt must look at, even if its input is skipped.
+    pub fn has_leftovers(&self) -> bool {
+        let is_settled = |directory: &PathBuf| Mark::of(directory) == Some(Mark::Kept(0));
+        !staging::list(&self.path).iter().all(is_settled)
+    }
+
+    /// Does what is due for an input that has this `skip`: records that its output is accepted, or returns a warning.
+    pub fn on_skip(&self, skip: Skip) -> Option<Warning> {
+        let output = || self.path.clone();
+        match skip {
+            Skip::UpToDate | Skip::Outdated(_) => None,
+            Skip::Accepted => {
+                // An input file that has changed since the verdict must not be stamped as accepted.
+                let survey = self.survey();
+                if rules::judge(self.facts(&survey)) == Decision::Skip(skip) {
+                    self.stamp_as_accepted(&survey);
+                }
+                None
+            }
+            Skip::InPlace if self.settings.is_forced => Some(Warning::InPlaceWithForce(output())),
+            Skip::InPlace => Some(Warning::InPlace(output())),
+            Skip::StaleDirectory => {
+                let survey = self.survey();
+                let newest = survey
+                    .input_files()
+                    .max_by_key(|input| input.file.version.modified)?;
+                Some(Warning::StaleDirectory {
+                    input: newest.path.clone(),
+                    output: output(),
+                })
+            }
+        }
+    }
+
+    /// Returns the values that the command gets, and that may name the output itself, because they end in its name.
+    pub fn possible_own_inputs(&self) -> impl Iterator<Item = &PathBuf> {
+        let has_same_name = |name: &&PathBuf| name.file_name() == self.path.file_name();
         self.names
             .iter()
-            .filter(is_output)
-            .find(|name| self.is_read(name))?;
-
-        owner_of(&workdir.join(&self.path))
+            .filter(has_same_name)
+            .filter(|name| self.is_read(name))
     }
 
     /// Returns the error message for an input whose output equals, contains or is inside the output of the input at
@@ -137,7 +180,7 @@ impl<'a> Target<'a> {
         };
 
         for (index, path) in self.names.iter().cloned().enumerate() {
-            let Some(file) = FileInfo::of(&path).or_else(|| FileInfo::of_entry(&path)) else {
+            let Some(file) = FileInfo::of_file_or_link(&path) else {
                 continue;
             };
             let is_same_file = survey
@@ -162,7 +205,11 @@ impl<'a> Target<'a> {
     /// Like [`Self::facts`], for an `output` that may be newer than the `survey`.
     pub(super) fn facts_about(&self, output: Option<&FileInfo>, survey: &Survey) -> Facts {
         let is_input = !survey.own_inputs.is_empty();
-        let is_forced = self.settings.is_forced;
+        let OutputSettings {
+            is_forced,
+            on_change,
+            ..
+        } = *self.settings;
         let Some(output) = output else {
             return Facts {
                 found: Found::Nothing,
@@ -171,13 +218,15 @@ impl<'a> Target<'a> {
                 is_input,
                 holds_input: false,
                 is_forced,
+                on_change,
             };
         };
 
         let found = self.classify(output);
         let is_inside_output = |source: &Source| tree::contains(&self.path, &source.path);
+        let may_replace = is_forced || on_change == Some(OnChange::Run);
         let holds_input =
-            is_forced && found == Found::Directory && survey.sources.iter().any(is_inside_output);
+            may_replace && found == Found::Directory && survey.sources.iter().any(is_inside_output);
 
         let origin = self.origin(output, survey);
         let is_older_than_input = survey
@@ -190,6 +239,7 @@ impl<'a> Target<'a> {
             is_input,
             holds_input,
             is_forced,
+            on_change,
         }
     }
 
@@ -205,47 +255,6 @@ impl<'a> Target<'a> {
         } else {
             Found::Directory
         }
-    }
-
-    /// Returns how `output` was made, if it has a stamp of its own.
-    fn origin(&self, output: &FileInfo, survey: &Survey) -> Option<Origin> {
-        // An output that is a link to an input file has the stamp of that file, if any.
-        let is_linked_to_output = |source: &Source| source.file.identity == output.identity;
-        if survey.sources.iter().any(is_linked_to_output) {
-            return None;
-        }
-
-        let stamp = Stamp::read(&self.path, Role::Output)?;
-        let inputs = stamp.compare(&survey.input_versions());
-        let command = self.settings.command_digest;
-
-        // An older stamp has no values. If an input file is gone, its name would look like a new value.
-        let has_known_values = stamp.maker != command && inputs == Inputs::Same;
-        Some(Origin {
-            inputs,
-            is_same_command: maker::is_same_command(stamp.maker, command),
-            has_other_values: has_known_values
-                && self.settings.template.has_columns()
-                && stamp.maker != self.maker(survey, Prefix::Any)
-                && stamp.maker != self.maker(survey, Prefix::Real),
-            has_consumed: stamp.inputs.last() == Some(&CONSUMED),
-            is_intact: stamp.is_intact(output),
-        })
-    }
-
-    /// Returns the digest of the command for the output's stamp. A single value needs no place there, because it names
-    /// the output.
-    pub(super) fn maker(&self, survey: &Survey, prefix: Prefix) -> u64 {
-        let settings = self.settings;
-        if !settings.template.has_columns() {
-            return settings.command_digest;
-        }
-
-        let values = settings
-            .template
-            .passed_values(&settings.command_line, self.body);
-        let files: Vec<&Path> = survey.input_files().map(|input| &*input.path).collect();
-        maker::with_values(settings.command_digest, &values, &files, prefix)
     }
 
     /// Whether replacing the output would replace the file at `name`, which leads to the same `file` as the output. It
@@ -298,7 +307,7 @@ pub fn owner_of(path: &Path) -> Option<Owner> {
 }
 
 /// Whether the file at `path` has been kept as an extra file of some output.
-pub(crate) fn is_extra_file(path: &Path) -> bool {
+pub fn is_extra_file(path: &Path) -> bool {
     Stamp::read(path, Role::Extra).is_some()
 }
 

@@ -141,6 +141,26 @@ pub(super) fn version(root: &Path) -> Version {
     version
 }
 
+/// Returns a digest of the names below the directory `root`, and of the sizes and times of all but its directories.
+pub(super) fn digest(root: &Path) -> u64 {
+    // A sum does not depend on the order of the entries.
+    let mut sum: u64 = 0;
+    let _ = walk(root, |path, _| {
+        let file = FileInfo::of_entry(path).filter(|file| !file.is_directory());
+        let version = file.map(|file| format!("\0{}@{}", file.version.size, file.version.modified));
+        let name = path.strip_prefix(root).unwrap_or(path).as_os_str();
+
+        let entry = [
+            name.as_encoded_bytes(),
+            version.unwrap_or_default().as_bytes(),
+        ]
+        .concat();
+        sum = sum.wrapping_add(super::short_digest(&entry));
+        Ok(())
+    });
+    sum
+}
+
 /// Whether each name below the directory `other` also exists below `root`.
 pub(super) fn has_all_names_of(root: &Path, other: &Path) -> bool {
     let walked = walk(other, |path, _| {

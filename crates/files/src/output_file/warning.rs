@@ -3,6 +3,7 @@
 use super::shown;
 use std::fmt;
 use std::path::PathBuf;
+use wq_base::output::Report;
 
 /// The maximum number of extra files that a warning names.
 const MAX_NAMES: usize = 3;
@@ -15,19 +16,13 @@ pub enum Warning {
     /// An input was skipped because it is its own output.
     InPlace(PathBuf),
     InPlaceWithForce(PathBuf),
-    /// The output is a directory whose input has changed.
+    /// The output is a directory without a stamp, and is older than its input.
     StaleDirectory {
-        input: PathBuf,
-        output: PathBuf,
-    },
-    InputChanged {
         input: PathBuf,
         output: PathBuf,
     },
     /// This output has just been made, but the next call will make it again.
     NeverUpToDate(PathBuf),
-    /// The command has created files with these names beside `{out}`, and they were deleted.
-    ExtrasDeleted(Vec<PathBuf>),
     /// This directory of an attempt may hold the only copy of an input file.
     KeptAttempt(PathBuf),
     /// A new output has replaced `file`, and perhaps further files, which are now in `directory`.
@@ -64,17 +59,22 @@ impl Warning {
         }
     }
 
+    /// Prints the warning, which is number `count` of its kind.
+    pub fn print(&self, count: u64, report: &Report) {
+        match self.text_for(count) {
+            Some(text) if self.is_note() => report.note(&text),
+            Some(text) => report.warn_always(&text),
+            None => {}
+        }
+    }
+
     /// Returns how many warnings of this kind are printed.
     fn limit(&self) -> u64 {
         match self {
-            Self::InPlace(_)
-            | Self::InPlaceWithForce(_)
-            | Self::NeverUpToDate(_)
-            | Self::ExtrasDeleted(_) => 1,
-            Self::StaleDirectory { .. }
-            | Self::InputChanged { .. }
-            | Self::KeptAttempt(_)
-            | Self::SetAside { .. } => MAX_REPORTED_FILES,
+            Self::InPlace(_) | Self::InPlaceWithForce(_) | Self::NeverUpToDate(_) => 1,
+            Self::StaleDirectory { .. } | Self::KeptAttempt(_) | Self::SetAside { .. } => {
+                MAX_REPORTED_FILES
+            }
         }
     }
 }
@@ -90,15 +90,8 @@ impl fmt::Display for Warning {
             ),
             Self::StaleDirectory { input, output } => write!(
                 f,
-                "`{}` has changed, but its output `{}` is a directory, to which you may have added files; to make it \
-                 again, move that directory away",
-                shown(input),
-                shown(output)
-            ),
-            Self::InputChanged { input, output } => write!(
-                f,
-                "`{}` changed while its command ran, so `{}` may be out of date; to make that output again, \
-                 delete it",
+                "`{}` is newer than its output `{}`, a directory without a stamp, to which you may have added files; to \
+                 make it again, move that directory away",
                 shown(input),
                 shown(output)
             ),
@@ -107,13 +100,6 @@ impl fmt::Display for Warning {
                 "`{}` will be made again by every run: it is an empty directory or older than its input, and could \
                  not be stamped as up to date; check the times of the input files",
                 shown(output)
-            ),
-            Self::ExtrasDeleted(names) => write!(
-                f,
-                "the command has created {} beside {{out}}, and such files are deleted; to keep them, add \
-                 `--extra-files keep` (with --force for the outputs that exist), or silence this warning with \
-                 `--extra-files delete`",
-                enumerated(names)
             ),
             Self::KeptAttempt(directory) => write!(
                 f,

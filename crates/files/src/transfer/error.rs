@@ -13,6 +13,8 @@ pub enum TransferError {
     Closed,
     /// The input cannot run until the user has acted, for this reason.
     Impossible(String),
+    /// The user has not said what happens to the extra files of a successful command. The text is the error.
+    HasExtraFiles(String),
     /// This attempt has failed, for this reason.
     Failed(String),
     /// The receiving disk is full or broken.

@@ -15,8 +15,9 @@ use wq_base::output::Report;
 pub const KEPT_JOBS: usize = 20;
 
 /// Deletes the old successful jobs among `earlier`, which must be sorted latest first. `new` is the record of the job
-/// that is starting. If a job cannot be deleted now, the next run tries again.
-pub fn prune(earlier: &[Job], new: &Record, connector: &Connector, report: &Report) {
+/// that is starting. If a job cannot be deleted now, the next run tries again. Without a `connector`, only the jobs
+/// without queues are deleted.
+pub fn prune(earlier: &[Job], new: &Record, connector: Option<&Connector>, report: &Report) {
     // The new job is one of the `KEPT_JOBS`.
     let old = earlier.iter().skip(KEPT_JOBS - 1);
     let old: Vec<&Job> = old.filter(|job| job.record.has_succeeded()).collect();
@@ -26,14 +27,14 @@ pub fn prune(earlier: &[Job], new: &Record, connector: &Connector, report: &Repo
         .map(|job| job.name.as_str())
         .collect();
 
-    let connector = connector.without_retries();
+    let connector = connector.map(Connector::without_retries);
     for job in old {
         let Some(extent) = extent_to_delete(job, &superseded, earlier) else {
             continue;
         };
 
         // After a transient error, such as a lost connection, the remaining deletions would fail too.
-        let deleted = delete(job, extent, &connector, report);
+        let deleted = delete(job, extent, connector.as_ref(), report);
         if deleted.is_err_and(|fault| fault.is_transient()) {
             return;
         }
@@ -91,7 +92,12 @@ fn is_small_rerun(job: &Job, earlier: &[Job]) -> bool {
 
 /// Deletes the queues of `job` and, for [`Extent::WholeJob`], its files too. Does nothing if the job is locked, has
 /// been started again meanwhile, or has queues that are not empty.
-fn delete(job: &Job, extent: Extent, connector: &Connector, report: &Report) -> Result<(), Fault> {
+fn delete(
+    job: &Job,
+    extent: Extent,
+    connector: Option<&Connector>,
+    report: &Report,
+) -> Result<(), Fault> {
     let Some(lock) = job.try_lock()? else {
         return Ok(());
     };
@@ -105,6 +111,9 @@ fn delete(job: &Job, extent: Extent, connector: &Connector, report: &Report) -> 
 
     let has_queues = !job.record.queues.is_pruned;
     if has_queues {
+        let Some(connector) = connector else {
+            return Ok(());
+        };
         let config = deletion_config(connector, &job, report)?;
         let are_deleted = admin::delete_if_empty(&config, report)?;
         if !are_deleted {

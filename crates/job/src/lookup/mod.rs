@@ -150,7 +150,10 @@ fn stores(url: Option<&str>, report: &Report) -> Result<Vec<(Store, Reach)>, Fau
     if has_other_url {
         stores.push((store_of(url, report)?, Reach::GivenUrl));
     }
-    if private_url.is_some() {
+    // A call with nothing to do records its job without ever starting the private broker.
+    if private_url.is_some()
+        || private::directory(report).is_ok_and(|directory| directory.join("jobs").is_dir())
+    {
         stores.push((store_of(None, report)?, Reach::Private));
     }
 

@@ -1,26 +1,27 @@
 //! Assigns each file of `--output` to one input, its *owner*. A second input with the same output would otherwise
 //! find that file up to date, and be skipped.
 //!
-//! `owners` has the rules, and `case` extends them to disks that ignore case. This module stores the owners in the
-//! job's state directory, because the job may be resumed with a list in another order.
+//! `owners` has the rules, `real_parents` resolves names for them, and `case` extends them to disks that ignore case.
+//! This module stores the owners in the job's state directory, because the job may be resumed with a list in another
+//! order.
 
 mod case;
 mod owners;
-
-pub use owners::Owners;
+mod real_parents;
 
 use super::store::Job;
-use owners::Claim;
+use owners::{Claim, Owners};
 use rangemap::RangeSet;
 use std::collections::{HashMap, VecDeque};
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek as _, SeekFrom, Write as _};
+use std::mem;
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use wq_base::{Fault, Kind};
 use wq_files::output_file::OutputSettings;
-use wq_ledger::MAX_DIGESTS;
 use wq_ledger::matching::Digest;
+use wq_ledger::{Ledger, MAX_DIGESTS};
 use wq_sender::ListRecord;
 use wq_template::OUT_COLUMN;
 
@@ -28,62 +29,82 @@ use wq_template::OUT_COLUMN;
 /// little-endian order.
 const CLAIM_SIZE: u64 = 32;
 
-/// The [`Owners`] of a job's `--output` files (which input may create which file), with the file that stores them.
+/// Which input of a job may create which `--output` file.
 pub struct Outputs {
     owners: Owners,
-    job: Job,
-    file: File,
+    /// The claims that are not stored yet. A list is judged before its job exists.
+    unsaved: Vec<u8>,
+    file: Option<File>,
     has_checked_columns: bool,
 }
 
 impl Outputs {
-    /// Opens the file that records which input may create each `--output` file, and loads the entries of earlier runs.
-    pub fn open(job: &Job, settings: OutputSettings) -> Result<Self, Fault> {
-        let ledger = job.read_ledger()?;
-        let workdir = job.record.workdir().unwrap_or_else(|| ".".into());
-        let mut owners = Owners::new(settings, &workdir);
-
-        let restore = |claim: Claim| owners.restore(claim, ledger.has_succeeded(claim.position));
-        let file = open_claims(job, restore).map_err(|error| job.cannot_write(&error))?;
-
-        Ok(Self {
-            owners,
-            job: job.clone(),
-            file,
+    /// Starts without any owner. The commands run in `workdir`.
+    pub fn new(settings: OutputSettings, workdir: &Path) -> Self {
+        Self {
+            owners: Owners::new(settings, workdir),
+            unsaved: Vec::new(),
+            file: None,
             has_checked_columns: false,
-        })
+        }
     }
 
-    /// See [`Owners::may_replace_later_input`].
+    /// Loads the owners from the earlier runs of `job`, which has this `ledger`. The caller must hold the job's lock.
+    pub fn restore(&mut self, job: &Job, ledger: &Ledger) -> Result<(), Fault> {
+        let restore = |claim: Claim| {
+            self.owners
+                .restore(claim, ledger.has_succeeded(claim.position));
+        };
+        open_claims(job, restore)
+            .map(drop)
+            .map_err(|error| job.cannot_write(&error))
+    }
+
+    /// Returns the name of the file at `path`, which is the same however its directory is spelled.
+    pub fn canonical_name(&mut self, path: &Path) -> Option<PathBuf> {
+        self.owners.canonical_name(path)
+    }
+
+    /// Whether `record` would replace a file that may come later in the list. If so, it should be claimed together with the
+    /// rest of the list.
     pub fn may_replace_later_input(&self, record: &ListRecord) -> bool {
         self.owners.may_replace_later_input(record)
     }
 
-    /// Reserves the `--output` file of each input in `records`, and stores the reservations. Marks the records whose
+    /// Reserves the `--output` file of each input in `records`. Marks the records whose
     /// file another input has reserved. Fails if the input list has a column named `out`.
     pub fn claim(&mut self, records: &mut VecDeque<ListRecord>) -> Result<(), Fault> {
         self.check_columns(records)?;
 
         // The stored reservations are needed only to resume the job with a new input list, which a job of over
         // `MAX_DIGESTS` inputs does not support.
-        let mut bytes = Vec::new();
         for claim in self.owners.claim_all(records) {
             if claim.position <= MAX_DIGESTS {
-                bytes.extend(claim.output);
-                bytes.extend(claim.input);
-                bytes.extend(claim.position.to_le_bytes());
+                self.unsaved.extend(claim.output);
+                self.unsaved.extend(claim.input);
+                self.unsaved.extend(claim.position.to_le_bytes());
             }
         }
-        if bytes.is_empty() {
+        Ok(())
+    }
+
+    /// Stores the new reservations with `job`.
+    pub fn save(&mut self, job: &Job) -> Result<(), Fault> {
+        if self.unsaved.is_empty() {
             return Ok(());
         }
+        self.append(job).map_err(|error| job.cannot_write(&error))
+    }
+
+    fn append(&mut self, job: &Job) -> io::Result<()> {
+        let mut file = match self.file.take() {
+            Some(file) => file,
+            None => open_claims(job, |_| {})?,
+        };
 
         // Sync now, because the reservation of an output file must be on disk before the input's success is recorded.
-        let synced = self
-            .file
-            .write_all(&bytes)
-            .and_then(|()| self.file.sync_data());
-        synced.map_err(|error| self.job.cannot_write(&error))
+        file.write_all(&mem::take(&mut self.unsaved))?;
+        self.file.insert(file).sync_data()
     }
 
     fn check_columns(&mut self, records: &VecDeque<ListRecord>) -> Result<(), Fault> {
@@ -149,6 +170,11 @@ pub fn by_position(job: &Job) -> Result<HashMap<u64, Digest>, Fault> {
     })
     .map_err(|error| job.cannot_write(&error))?;
     Ok(outputs)
+}
+
+/// Deletes the claims of a `job` that another job has replaced in its state directory.
+pub fn remove_claims(job: &Job) {
+    let _ = std::fs::remove_file(claims_path(job));
 }
 
 fn claims_path(job: &Job) -> PathBuf {

@@ -10,10 +10,11 @@
 //! that directory, which is stored under its name plus a final slash.
 
 use super::case::{CaseProbe, folded};
+use super::real_parents::{RealParents, resolve};
 use ring::digest::{SHA256, digest};
 use std::collections::{HashMap, VecDeque};
 use std::num::NonZeroU64;
-use std::path::{self, Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use wq_files::output_file;
 use wq_files::output_file::{OutputSettings, Target};
 use wq_sender::ListRecord;
@@ -23,7 +24,7 @@ type OutputDigest = [u8; 16];
 
 /// The reservation of one name for one input.
 #[derive(Clone, Copy, Default)]
-pub struct Claim {
+pub(super) struct Claim {
     pub(super) output: OutputDigest,
     /// The digest of the input. Equal inputs share their output.
     pub(super) input: [u8; 8],
@@ -42,7 +43,7 @@ struct Owner {
 }
 
 /// Maps each `--output` file to the one input that may create it.
-pub struct Owners {
+pub(super) struct Owners {
     settings: OutputSettings,
     by_name: HashMap<OutputDigest, Owner>,
     /// The owners of the names with capital letters, by their names in lower case.
@@ -51,13 +52,11 @@ pub struct Owners {
     /// The real path of the directory in which the commands run.
     workdir: PathBuf,
     is_in_workdir: bool,
-    /// The parent directory of the previous output file, as written and as resolved. It is cached because the next
-    /// output is usually in the same directory.
-    latest_parent: Option<(PathBuf, PathBuf)>,
+    real_parents: RealParents,
 }
 
 impl Owners {
-    pub fn new(settings: OutputSettings, workdir: &Path) -> Self {
+    pub(super) fn new(settings: OutputSettings, workdir: &Path) -> Self {
         Self {
             settings,
             by_name: HashMap::new(),
@@ -65,7 +64,7 @@ impl Owners {
             case_probe: CaseProbe::default(),
             workdir: resolve(workdir),
             is_in_workdir: resolve(workdir) == resolve(Path::new(".")),
-            latest_parent: None,
+            real_parents: RealParents::default(),
         }
     }
 
@@ -88,7 +87,7 @@ impl Owners {
 
     /// Whether `record` would replace a file of the user's that would be its own output if it were listed, as
     /// `a.jpg` is for `a.gif` and `{.}.jpg`. Such a record should be claimed together with the rest of the list.
-    pub fn may_replace_later_input(&self, record: &ListRecord) -> bool {
+    pub(super) fn may_replace_later_input(&self, record: &ListRecord) -> bool {
         let Ok(output) = self.template().path(&record.body) else {
             return false;
         };
@@ -120,7 +119,7 @@ impl Owners {
 
     /// Reserves the `--output` file of each input in `records`, and returns the new claims. If another input has
     /// reserved a record's file, sets the record's `same_output_as` to that input's position instead.
-    pub fn claim_all(&mut self, records: &mut VecDeque<ListRecord>) -> Vec<Claim> {
+    pub(super) fn claim_all(&mut self, records: &mut VecDeque<ListRecord>) -> Vec<Claim> {
         let mut claims = Vec::new();
         let mut others = Vec::new();
         for record in records {
@@ -139,10 +138,14 @@ impl Owners {
     }
 
     /// If `record` names an existing file that is its own output, returns to whom that file belongs.
-    fn owner_of_own_input(&self, record: &ListRecord) -> Option<output_file::Owner> {
-        Target::new(&self.settings, &record.body)
-            .ok()?
-            .owner_of_own_input(&self.workdir)
+    fn owner_of_own_input(&mut self, record: &ListRecord) -> Option<output_file::Owner> {
+        let target = Target::new(&self.settings, &record.body).ok()?;
+        let mut real_parent =
+            |path: &Path| Some(self.real_parents.of(path, &self.workdir)?.to_owned());
+
+        let mut own_inputs = target.possible_own_inputs();
+        own_inputs.find(|name| real_parent(name) == real_parent(target.path()))?;
+        output_file::owner_of(&self.workdir.join(target.path()))
     }
 
     /// Reserves a listed file of the user's for itself, even against an input that has not succeeded in an earlier run.
@@ -272,21 +275,18 @@ impl Owners {
         None
     }
 
-    /// Returns the canonical name of an input's output, which is the same however the path is spelled. The name is
-    /// relative to the working directory if possible, because that directory may move.
+    /// Returns the canonical name of an input's output.
     fn name_of(&mut self, body: &[u8]) -> Option<PathBuf> {
-        let path = self.template().path(body).ok()?;
-        let parent = path.parent()?;
+        self.canonical_name(&self.template().path(body).ok()?)
+    }
 
-        let known = self
-            .latest_parent
-            .take()
-            .filter(|(written, _)| written == parent);
-        let resolved =
-            known.unwrap_or_else(|| (parent.to_owned(), resolve(&self.workdir.join(parent))));
-        let (_, real_parent) = self.latest_parent.insert(resolved);
-
-        let real = real_parent.join(path.file_name()?);
+    /// Returns the name of the file at `path`, which is the same however its directory is spelled. The name is relative to
+    /// the working directory if possible, because that directory may move.
+    pub(super) fn canonical_name(&mut self, path: &Path) -> Option<PathBuf> {
+        let real = self
+            .real_parents
+            .of(path, &self.workdir)?
+            .join(path.file_name()?);
         Some(real.strip_prefix(&self.workdir).unwrap_or(&real).to_owned())
     }
 }
@@ -295,27 +295,6 @@ fn parents(name: &Path) -> impl Iterator<Item = &Path> {
     name.ancestors()
         .skip(1)
         .filter(|ancestor| ancestor.file_name().is_some())
-}
-
-/// Returns the absolute path of `directory` without links and `..`. The directory need not exist.
-fn resolve(directory: &Path) -> PathBuf {
-    let directory = path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
-    let mut existing = directory.ancestors().filter_map(|ancestor| {
-        Some((
-            ancestor.canonicalize().ok()?,
-            directory.strip_prefix(ancestor).ok()?,
-        ))
-    });
-    let (mut real, rest) = existing.next().unwrap_or((PathBuf::new(), &directory));
-
-    for component in rest.components() {
-        if component == Component::ParentDir {
-            real.pop();
-        } else {
-            real.push(component);
-        }
-    }
-    real
 }
 
 fn as_output(name: &Path) -> OutputDigest {

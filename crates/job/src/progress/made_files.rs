@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
 use wq_base::number_map::NumberMap;
 use wq_base::{milliseconds, now_ms};
-use wq_slots::sink::{OutputRemark, TaskOutcome};
+use wq_slots::sink::TaskOutcome;
 use wq_template::OutputTemplate;
 
 pub struct MadeFiles {
@@ -32,7 +32,7 @@ impl MadeFiles {
     }
 
     pub fn on_outcome(&mut self, position: u64, outcome: &TaskOutcome) {
-        if !outcome.ending.is_success() || outcome.remark == Some(OutputRemark::OtherCommand) {
+        if !outcome.ending.is_success() {
             return;
         }
 
@@ -45,11 +45,9 @@ impl MadeFiles {
     }
 
     fn time_of_existing_file(&self, outcome: &TaskOutcome) -> Option<u64> {
-        let attempt = outcome.attempt.as_ref()?;
-        if attempt.body.len() < attempt.body_size {
-            return None;
-        }
-        let path = self.directory.join(self.template.path(&attempt.body).ok()?);
+        let path = self
+            .directory
+            .join(self.template.path(outcome.whole_body()?).ok()?);
         let file = path.symlink_metadata().ok()?;
 
         // The time of modification says less: `touch` renews it, and `cp -p` takes it from the input.

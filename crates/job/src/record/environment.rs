@@ -25,9 +25,6 @@ pub struct Needs {
     /// A checksum of each variable's value. Sixteen bits show a change, but fit far too many values to reveal one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     checksums: BTreeMap<String, u16>,
-    /// The variables whose change a warning has reported. A date, for example, changes with every call.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub reported: BTreeSet<String>,
 }
 
 impl Needs {
@@ -44,36 +41,36 @@ impl Needs {
         let line = work.command.join(" ".as_ref());
         let functions = functions_in(line.clone());
         let texts = functions.values().map(|(_, body)| body).chain([&line]);
-        let mut variables: BTreeSet<_> = texts
+        let mut named: Vec<_> = texts
             .flat_map(|text| variables_in(&text.to_string_lossy()))
             .collect();
+        named.retain(|variable| is_inherited(&variable.name, work));
 
-        variables.retain(|name| is_inherited(name, work));
-
-        let checksums = variables
+        let checksums = named
             .iter()
-            .filter_map(|name| Some((name.clone(), checksum(name)?)));
+            .filter_map(|Variable { name, .. }| Some((name.clone(), checksum(name)?)));
+        let needed = named
+            .iter()
+            .filter(|variable| !variable.has_default && env::var_os(&variable.name).is_some());
         Self {
             checksums: checksums.collect(),
-            variables,
+            variables: needed.map(|variable| variable.name.clone()).collect(),
             functions: functions.into_keys().collect(),
-            reported: BTreeSet::new(),
         }
     }
 
-    /// Returns the variables that had another value in the `earlier` call, and that no warning has reported.
-    pub fn changed_since(&self, earlier: &Self) -> Vec<String> {
-        let mut changed = Vec::new();
-        for (name, checksum) in &self.checksums {
-            let differs = earlier
+    /// Returns the first variable that had another value in the `earlier` call.
+    pub fn changed_since(&self, earlier: &Self) -> Option<String> {
+        let has_changed = |(name, checksum): &(&String, &u16)| {
+            earlier
                 .checksums
-                .get(name)
-                .is_some_and(|old| old != checksum);
-            if differs && !self.reported.contains(name) {
-                changed.push(name.clone());
-            }
-        }
-        changed
+                .get(*name)
+                .is_some_and(|old| old != *checksum)
+        };
+        self.checksums
+            .iter()
+            .find(has_changed)
+            .map(|(name, _)| name.clone())
     }
 
     /// Fails if the environment lacks a variable or function that the command of `job` needs.
@@ -105,10 +102,10 @@ impl Needs {
     }
 }
 
-/// Whether the command of `work` would get the variable `name` from the current environment.
+/// Whether the command of `work` would get the variable `name` from the current environment, if it is set.
 fn is_inherited(name: &str, work: &Work) -> bool {
     let is_set_by_worker = name.starts_with("TASK_") || name == "WORKER_SLOT";
-    if is_set_by_worker || env::var_os(name).is_none() {
+    if is_set_by_worker {
         return false;
     }
 
@@ -125,7 +122,8 @@ fn is_inherited(name: &str, work: &Work) -> bool {
         .any(|option| Name::Env.matches(option) && option.value() == name)
 }
 
-/// Returns a checksum of the value of the variable `name`, unless the name suggests a secret.
+/// Returns a checksum of the value of the variable `name`, unless the name suggests a secret. An unset variable counts as
+/// empty.
 fn checksum(name: &str) -> Option<u16> {
     let upper_case = name.to_ascii_uppercase();
     let has_secret_word = upper_case
@@ -135,21 +133,31 @@ fn checksum(name: &str) -> Option<u16> {
         return None;
     }
 
-    let [low, high, ..] = digest_of(env::var_os(name)?.as_encoded_bytes());
+    // The shell sets `_` for each command.
+    if name == "_" {
+        return None;
+    }
+
+    let [low, high, ..] = digest_of(env::var_os(name).unwrap_or_default().as_encoded_bytes());
     Some(u16::from_le_bytes([low, high]))
 }
 
-/// Returns the variable names after `$` and `${` in `text`, except where the text handles an unset variable, as in
-/// `${A:-a}`.
-fn variables_in(text: &str) -> Vec<String> {
+struct Variable {
+    name: String,
+    /// Whether the text handles an unset variable, as in `${A:-a}`.
+    has_default: bool,
+}
+
+/// Returns the variables after `$` and `${` in `text`.
+fn variables_in(text: &str) -> Vec<Variable> {
     text.split('$')
         .skip(1)
         .filter_map(leading_variable)
         .collect()
 }
 
-/// Returns the name of the variable with which `text`, the text after a `$`, begins, unless it has a default.
-fn leading_variable(text: &str) -> Option<String> {
+/// Returns the variable with which `text`, the text after a `$`, begins.
+fn leading_variable(text: &str) -> Option<Variable> {
     let braced = text
         .strip_prefix('{')
         .map(|inner| inner.trim_start_matches('#'));
@@ -159,10 +167,10 @@ fn leading_variable(text: &str) -> Option<String> {
 
     let operator = after.strip_prefix(':').unwrap_or(after);
     let has_default = braced.is_some() && operator.starts_with(['-', '=', '+']);
-    if name.is_empty() || has_default {
-        return None;
-    }
-    Some(name.to_owned())
+    (!name.is_empty()).then(|| Variable {
+        name: name.to_owned(),
+        has_default,
+    })
 }
 
 #[cfg(test)]
@@ -172,6 +180,12 @@ mod tests {
     #[test]
     fn a_variable_with_a_default_is_not_needed() {
         let line = "cp $A/x ${B}y ${C:-c} ${D-d} ${E:=e} ${F:+f} ${G%.x} ${#H} $I-i ${J:1} $(k) $";
-        assert_eq!(variables_in(line), ["A", "B", "G", "H", "I", "J"]);
+        let needed = variables_in(line)
+            .into_iter()
+            .filter(|variable| !variable.has_default);
+        assert_eq!(
+            Vec::from_iter(needed.map(|variable| variable.name)),
+            ["A", "B", "G", "H", "I", "J"]
+        );
     }
 }

@@ -24,6 +24,7 @@ use std::time::Duration;
 use word::Word;
 use work::Work;
 use wq_base::now_ms;
+use wq_files::output_file::portable_digest;
 use wq_options::name::{Name, is_internal};
 use wq_options::scope::{Scope, within};
 use wq_queue::task::Batches;
@@ -65,6 +66,9 @@ pub struct Record {
     /// How many inputs had succeeded at the end of the job's latest run, not counting runs that were killed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub successes: Option<u64>,
+    /// How many inputs of the latest list have succeeded, but are outdated because their files have changed since.
+    #[serde(default)]
+    pub changed_inputs: u64,
     /// Whether this job was started from within a task of another job.
     #[serde(default)]
     pub is_nested: bool,
@@ -122,8 +126,11 @@ pub struct Queues {
     /// other tasks for their inputs.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub carried: Vec<String>,
-    /// Whether the job's queues have been deleted, so that only its files on disk remain.
+    /// Whether the job's queues have been deleted or were never needed, so that only its files on disk remain.
     pub is_pruned: bool,
+    /// Whether the job has sent nothing, and its queues still have the history of the job that it has replaced.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub are_inherited: bool,
     /// The job-record directories of the brokers that the job has used before. Those brokers may still have its queues.
     pub earlier_stores: Vec<Word>,
 }
@@ -226,6 +233,17 @@ impl Record {
             && self.has_same_workdir(line)
             && self.runs_in(&line.directory())
             && self.treats_inputs_like(line)
+    }
+
+    /// Whether this job has the command of `line`, apart from the path of a working directory that has moved.
+    pub fn has_command_of(&self, line: &Self) -> bool {
+        let digest = |record: &Self| {
+            portable_digest(
+                &record.work().command,
+                [record.directory(), record.place().latest()],
+            )
+        };
+        self.command == line.command || digest(self) == digest(line)
     }
 
     /// Whether both jobs have the same `--workdir`, or neither has that option.

@@ -30,6 +30,10 @@ pub enum Transition {
     StdoutAbandoned,
     /// The whole list has been sent. The value is the number of inputs that the job now has.
     ListSent(u64),
+    /// This many inputs of the list are outdated, because their files have changed since they succeeded.
+    ChangesFound(u64),
+    /// The user has accepted what the job has done with other values of its variables.
+    VariablesAccepted(Needs),
     /// `--resume COMMAND` gives the job a new input list, which is still to be sent. The value is a job record built
     /// from the new command line, and the job takes over that record's command and options.
     ListReplaced(Box<Record>),
@@ -66,6 +70,8 @@ pub enum Transition {
     Pruned,
     /// The job's queues have been deleted to make room in the broker. The job may be unfinished.
     QueuesDeleted,
+    /// A job that has had nothing to send has got a queue after all.
+    QueueDeclared,
 }
 
 /// The fields of a job's record that change when `--resume` replaces the job's command.
@@ -103,6 +109,8 @@ impl Record {
             }
             Transition::StdoutAbandoned => self.stdout = None,
             Transition::ListSent(inputs) => self.sent = Some(inputs),
+            Transition::ChangesFound(inputs) => self.changed_inputs = inputs,
+            Transition::VariablesAccepted(needs) => self.needs = needs,
             Transition::ListReplaced(line) => {
                 self.replace_with_line(*line);
                 self.sent = None;
@@ -161,6 +169,10 @@ impl Record {
             }
             Transition::Concluded(outcome) => self.conclude(outcome),
             Transition::QueuesDeleted => self.queues.is_pruned = true,
+            Transition::QueueDeclared => {
+                self.queues.is_pruned = false;
+                self.queues.are_inherited = false;
+            }
             Transition::Pruned => {
                 self.queues.is_pruned = true;
                 self.keeps_ledger = true;

@@ -3,7 +3,7 @@
 
 use crate::Ledger;
 use ring::digest::{Context, SHA256, digest};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 use wq_base::list::ListRecord;
 
@@ -29,6 +29,14 @@ pub enum Match {
     Inherited,
 }
 
+/// Whether an input that has succeeded stays done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Success {
+    Stands,
+    /// The input runs again, under its old position.
+    Revoked,
+}
+
 /// The state of an input that the job already had before it was resumed with a new input list.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Standing {
@@ -45,6 +53,8 @@ pub struct Removed {
     /// The positions (numbers in this job) of the removed inputs that only another job with the same command line had
     /// done.
     pub inherited: Vec<u64>,
+    /// The positions of the inputs that were not removed, because their success is revoked.
+    pub revoked: BTreeSet<u64>,
 }
 
 /// Matches a new input list against the inputs that a job had before it was resumed.
@@ -114,11 +124,12 @@ impl Matcher {
     }
 
     /// Gives each input in `records` its position (number) in the job, and passes it to `observe`. An input that the
-    /// job had before gets its old position. Removes the inputs that have succeeded and whose output is printed.
+    /// job had before gets its old position. Removes the inputs that have succeeded and whose output is printed,
+    /// unless `observe` revokes their success.
     pub fn assign(
         &mut self,
         records: &mut VecDeque<ListRecord>,
-        observe: &mut impl FnMut(&ListRecord, Match),
+        observe: &mut impl FnMut(&ListRecord, Match) -> Success,
     ) -> Result<(), Mismatch> {
         for mut record in mem::take(records) {
             // Handle what the job had before: the whole record or, with `-n`, the groups of lines at its start.
@@ -155,7 +166,7 @@ impl Matcher {
     fn observe_known(
         &mut self,
         record: ListRecord,
-        observe: &mut impl FnMut(&ListRecord, Match),
+        observe: &mut impl FnMut(&ListRecord, Match) -> Success,
     ) -> Option<ListRecord> {
         let index = usize::try_from(record.number).unwrap_or(usize::MAX);
         let standing = self
@@ -168,7 +179,10 @@ impl Matcher {
             Standing::Unfinished => Match::Unfinished,
             Standing::Held | Standing::Delivered => Match::Done,
         };
-        observe(&record, found);
+        if observe(&record, found) == Success::Revoked {
+            self.removed.revoked.insert(record.number);
+            return Some(record);
+        }
 
         if standing == Standing::Delivered {
             self.removed.count += 1;
@@ -182,7 +196,7 @@ impl Matcher {
         &mut self,
         mut record: ListRecord,
         digest: Digest,
-        observe: &mut impl FnMut(&ListRecord, Match),
+        observe: &mut impl FnMut(&ListRecord, Match) -> Success,
     ) -> Option<ListRecord> {
         self.new.push(digest);
         self.inputs += 1;
@@ -193,7 +207,9 @@ impl Matcher {
             return Some(record);
         }
 
-        observe(&record, Match::Inherited);
+        if observe(&record, Match::Inherited) == Success::Revoked {
+            return Some(record);
+        }
         self.removed.count += 1;
         self.removed.inherited.push(record.number);
         None
@@ -222,9 +238,9 @@ impl Matcher {
         mem::take(&mut self.new)
     }
 
-    /// Returns how many records were removed since the last call of `take_removed`.
-    pub fn removed_count(&self) -> u64 {
-        self.removed.count
+    /// Whether the success of the input at `position` has been revoked since the last call of `take_removed`.
+    pub fn is_revoked(&self, position: u64) -> bool {
+        self.removed.revoked.contains(&position)
     }
 
     /// Returns a summary of the records that were removed since the last call.

@@ -90,7 +90,9 @@ impl Job {
                 .flatten()
             {
                 let mut records = records(&[&input.to_string()]);
-                matcher.assign(&mut records, &mut |_, _| {}).unwrap();
+                matcher
+                    .assign(&mut records, &mut |_, _| Success::Stands)
+                    .unwrap();
                 self.digests.extend(matcher.take_new());
                 for ListRecord { number, .. } in records {
                     assert_eq!(self.inputs.entry(number).or_insert(*input), input);
@@ -194,11 +196,11 @@ fn fuzz_lists_and_crashes() {
 fn regrouped(earlier: &[&str], later: &[&str]) -> Result<Vec<(u64, String)>, Mismatch> {
     let mut first = Matcher::default();
     let mut ledger = Ledger::new(Order::AsFinished);
-    first.assign(&mut records(earlier), &mut |_, _| {})?;
+    first.assign(&mut records(earlier), &mut |_, _| Success::Stands)?;
     ledger.apply(&Entry::settled(1, Ending::Done));
     let mut matcher = Matcher::new(first.take_new().into_iter(), Some(2), &ledger);
     let mut left = records(later);
-    matcher.assign(&mut left, &mut |_, _| {})?;
+    matcher.assign(&mut left, &mut |_, _| Success::Stands)?;
     matcher.check_end()?;
     let text = |record: ListRecord| (record.number, String::from_utf8(record.body).unwrap());
     Ok(left.into_iter().map(text).collect())

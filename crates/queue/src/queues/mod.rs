@@ -39,6 +39,7 @@ pub use request::{
     inspect_briefly,
 };
 pub use results::{ReplyPolicy, ResultsName, ResultsQueue, consumer_timeout, is_timeout_refused};
-pub(crate) use stream::{declare_stream, declare_stream_nowait};
+pub use stream::declare_stream;
+pub(crate) use stream::declare_stream_nowait;
 pub use version::version_warning;
 pub use work_queue::{Declare, KnownQueue, WorkQueue, priority_note};

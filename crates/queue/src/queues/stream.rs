@@ -11,7 +11,7 @@ use wq_base::{Fault, Kind, escape};
 ///
 /// # Errors
 /// [`Kind::Config`] if the stream is missing on Amazon MQ, which does not refuse it by itself.
-pub(crate) fn declare_stream(
+pub fn declare_stream(
     connection: &mut Connection,
     stream: Auxiliary<'_>,
     work: &QueueName,

@@ -107,17 +107,20 @@ impl FilteredReader {
             }
         };
 
-        let (sender, chunks) = bounded(0);
-        let relay = move || {
-            for chunk in reader {
-                if sender.send(chunk).is_err() {
-                    break;
-                }
-            }
-        };
-        spawn("input relay", relay).map_err(io::Error::other)?;
-
-        self.source = Some(Source::Relayed(chunks));
+        self.source = Some(Source::Relayed(relay(reader).map_err(io::Error::other)?));
         Ok(())
     }
+}
+
+/// Starts a thread that reads `reader`, and returns the channel that delivers its chunks.
+pub(super) fn relay(reader: Reader) -> Result<Receiver<io::Result<Chunk>>, Fault> {
+    let (sender, chunks) = bounded(0);
+    spawn("input relay", move || {
+        for chunk in reader {
+            if sender.send(chunk).is_err() {
+                break;
+            }
+        }
+    })?;
+    Ok(chunks)
 }

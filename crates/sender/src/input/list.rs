@@ -9,7 +9,7 @@ use super::lines::LineReader;
 use super::record::{Chunk, EmptyRecords, Reader};
 use crate::joblog::{LoggedTasks, list_mismatch};
 use crate::sent_log::SentBodies;
-use crossbeam_channel::{Receiver, Sender, bounded};
+use crossbeam_channel::{Receiver, Select, Sender, bounded};
 use wq_amqp::connector::Connector;
 use wq_base::stdio::Blocking;
 use wq_base::{Fault, Kind, escape, spawn};
@@ -19,9 +19,11 @@ use wq_queue::sender_pipe::{Announcement, Pipe};
 use std::ffi::OsString;
 use std::io::{self, Cursor, IsTerminal as _, Read};
 use std::iter;
+use std::mem;
 use std::num::NonZeroU32;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// The maximum number of chunks of input that are read ahead of the sender. A chunk holds a few
 /// tens of kilobytes, or one large record.
@@ -109,6 +111,8 @@ pub(crate) struct Selection {
 pub(crate) struct TaskList {
     path: PathBuf,
     reader: Reader,
+    /// The channel behind `reader`, once a thread reads the list so that a wait for it can time out.
+    relayed: Option<Receiver<io::Result<Chunk>>>,
     /// The input's size in bytes, or 0 if unknown.
     size: u64,
     pipe: Option<Pipe>,
@@ -141,6 +145,7 @@ impl TaskList {
         Ok(Self {
             path,
             reader: Box::new(reader.fuse()),
+            relayed: None,
             size,
             pipe,
             announcement: None,
@@ -177,6 +182,21 @@ impl TaskList {
     pub(crate) fn read(&mut self) -> Result<Option<Chunk>, Fault> {
         let chunk = self.reader.next().transpose();
         chunk.map_err(|error| read_error(&self.path, error))
+    }
+
+    /// Waits until [`Self::read`] would not block, and returns whether that was the case within `timeout`.
+    pub(crate) fn await_chunk(&mut self, timeout: Duration) -> Result<bool, Fault> {
+        let chunks = if let Some(chunks) = &self.relayed {
+            chunks
+        } else {
+            let chunks = filter::relay(mem::replace(&mut self.reader, Box::new(iter::empty())))?;
+            self.reader = Box::new(chunks.clone().into_iter());
+            self.relayed.insert(chunks)
+        };
+
+        let mut select = Select::new();
+        select.recv(chunks);
+        Ok(select.ready_timeout(timeout).is_ok())
     }
 
     /// Puts `chunk` back, so that the next read returns it.

@@ -18,6 +18,8 @@ pub struct RunOutput {
     pub output: CommandOutput,
     /// Whether the command succeeded without reading its task from stdin.
     pub has_ignored_task: bool,
+    /// The error with which the run must halt, because the user has not said what happens to extra files.
+    pub extra_files_error: Option<String>,
     /// What stderr has said about missing files, if the command has run among copies of the user's files.
     pub(super) complaints: Option<Complaints>,
     /// Whether the process group of such a command has outlived it.
@@ -30,6 +32,7 @@ impl From<ExitStatus> for RunOutput {
             outcome: Outcome::from(status),
             output: CommandOutput::default(),
             has_ignored_task: false,
+            extra_files_error: None,
             complaints: None,
             has_left_processes: false,
         }

@@ -14,6 +14,7 @@ use crossbeam_channel::Receiver;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::time::Duration;
+use wq_base::outdated::Cause;
 use wq_files::transfer::{ByteCounts, InputCheck};
 use wq_queue::task::Batches;
 use wq_template::Tag;
@@ -117,6 +118,8 @@ pub enum Progress {
     Transferred(ByteCounts),
     /// The disk that receives the outputs of `--transfer` has stayed full, as this error message says.
     FullDisk(String),
+    /// A command has written extra files, and the user has not said what happens to them, as this error message says.
+    ExtraFiles(String),
     /// The command that is running for the input at this position of the job's list has printed more complete lines.
     /// The lines are passed along with this event, as its `Output`.
     Lines(Option<u64>),
@@ -161,13 +164,21 @@ pub struct TaskOutcome {
     pub file: Option<Box<StoredFile>>,
 }
 
-/// What a run's summary says about the `--output` file of a successful input.
+impl TaskOutcome {
+    /// Returns the task's body, if the outcome has all of it.
+    pub fn whole_body(&self) -> Option<&[u8]> {
+        let attempt = self.attempt.as_ref()?;
+        (attempt.body.len() == attempt.body_size).then_some(&attempt.body)
+    }
+}
+
+/// What a run must know about the `--output` file of an input.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub enum OutputRemark {
     /// The file has taken the place of an older version.
     Replaced,
-    /// The file was up to date, but another command had made it.
-    OtherCommand,
+    /// The file is outdated, so its input is no success, although its task is done.
+    Outdated(Cause),
 }
 
 /// The details of a task's last attempt, as `--joblog` records them.

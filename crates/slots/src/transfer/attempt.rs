@@ -7,10 +7,11 @@ use crate::output_file::MAY_BE_CUT;
 use crate::slot::Slot;
 use crate::{CannotRun, DeliveredTask, ExitStatus, FilesId, RunOutput, output_file};
 use crossbeam_channel::{SendError, bounded};
+use std::sync::Arc;
 use wq_base::{Fault, Kind, disk, spawn};
 use wq_files::output_file::CommandEnd;
 use wq_files::transfer::{Client, Fetched, MustStop, Parcel, Returned, TransferError};
-use wq_queue::task::headers;
+use wq_queue::task::{Task, headers};
 
 const INTERRUPTED: &str = "the transfer of its files was interrupted";
 
@@ -20,6 +21,7 @@ const SHARED_BASE: &str = "shared base files";
 
 /// A command that has ended, with what must return to the user's machine.
 struct Finished {
+    task: Arc<Task>,
     run: RunOutput,
     parcel: Parcel,
     must_stop: MustStop,
@@ -59,7 +61,7 @@ fn run_command(
     let (fetched, must_stop) = taken.ok_or_else(|| without_command(TransferError::Closed))?;
     let mut workspace = match fetched.map_err(without_command)? {
         Fetched::Run(arrival) => client.enter(*arrival).map_err(without_command)?,
-        Fetched::Skip(skip) => return Err(Ok(output_file::skipped(slot, skip)).into()),
+        Fetched::Skip(skip) => return Err(Ok(output_file::skipped(slot, job, skip)).into()),
         Fetched::Done => return Err(Ok(ExitStatus::Exit(0).into()).into()),
     };
     if let Some(text) = client
@@ -100,6 +102,7 @@ fn run_command(
     };
     match parcel {
         Ok(parcel) => Ok(Finished {
+            task: Arc::clone(&job.task),
             run,
             parcel,
             must_stop,
@@ -147,6 +150,7 @@ fn return_in_background(
 fn send_back(
     slot: &Slot,
     Finished {
+        task,
         mut run,
         mut parcel,
         must_stop,
@@ -161,7 +165,7 @@ fn send_back(
     };
 
     if let Some(end) = end {
-        output_file::correct_outcome(slot, end, CommandEnd::Succeeded, &mut run);
+        run = output_file::correct_outcome(slot, &task, end, CommandEnd::Succeeded, run)?;
     }
     if let Some(warning) = warning.filter(|_| slot.is_new_warning(FILES_LEFT)) {
         slot.outbox().warn_always(warning);
@@ -189,6 +193,10 @@ fn with_error(
     mut run: RunOutput,
     error: TransferError,
 ) -> Result<RunOutput, CannotRun> {
+    if let TransferError::HasExtraFiles(text) = error {
+        return output_file::fail_for_extra_files(slot, text, run);
+    }
+
     run.outcome.status = status_of(slot, error)?;
     Ok(run)
 }
@@ -197,7 +205,9 @@ fn with_error(
 /// temporary, or the host must leave the job.
 fn status_of(slot: &Slot, error: TransferError) -> Result<ExitStatus, CannotRun> {
     match error {
-        TransferError::Impossible(reason) => Ok(ExitStatus::Impossible(reason)),
+        TransferError::Impossible(reason) | TransferError::HasExtraFiles(reason) => {
+            Ok(ExitStatus::Impossible(reason))
+        }
         TransferError::Failed(reason) => Ok(ExitStatus::Refused(reason)),
         TransferError::Interrupted => Ok(ExitStatus::Refused(INTERRUPTED.to_owned())),
         TransferError::Closed => Err(CannotRun::ForNow(INTERRUPTED.to_owned())),

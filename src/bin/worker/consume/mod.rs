@@ -3,7 +3,7 @@
 //! `args` declares the options, and converts them to the configurations of those two parts. `refusals` stops
 //! a command line that is certainly wrong.
 
-pub use args::{BrokerArgs, CommandArgs, HOST_LIST_TIP, WorkerArgs};
+pub use args::{BrokerArgs, CHANGED_ACTIONS, CommandArgs, HOST_LIST_TIP, WorkerArgs};
 
 mod args;
 pub mod refusals;
@@ -73,6 +73,7 @@ fn run_with(
         Some(config) => Some(resolve_command(
             CommandConfig {
                 is_for_run,
+                has_summary: sink.is_some_and(|sink| !sink.settings().is_joined),
                 ..config
             },
             report,

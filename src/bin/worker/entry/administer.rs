@@ -10,10 +10,12 @@ use wq_admin::{self as admin, AdminAction, Config, Refresh, Steering};
 use wq_amqp::connector::RetryFor;
 use wq_base::output::Report;
 use wq_base::{ExitCode, Fault, Kind, SignalEscalation, on_signal, terms};
-use wq_job::broker::Broker;
+use wq_job::broker::{Broker, declare_unused_queue};
 use wq_job::cleanup::delete::{delete_if_elsewhere, delete_queue};
 use wq_job::lookup::has_jobs;
-use wq_job::next_step::{Advice, add_job_details, note_if_done, warn_of_useless_pause};
+use wq_job::next_step::{
+    Advice, add_job_details, check_not_outdated, note_if_done, warn_of_useless_pause,
+};
 use wq_job::overview::note_next_step;
 use wq_job::progress::added_workers::AddedWorkers;
 use wq_job::store::Job;
@@ -41,7 +43,20 @@ pub(super) fn administer(
 
     let (job, common) = run::select_job(&name, common, &args.given, report)?;
     terms::use_for_job(report);
-    Ok(on_job(action, &job, args, &common, report)?)
+    let is_wait = matches!(action, AdminAction::Wait(_));
+    let code = on_job(action, &job, args, &common, report)?;
+
+    // An outdated input leaves nothing in the queues.
+    if is_wait
+        && code == ExitCode::DONE
+        && let Some(job) = job.reload()?
+    {
+        check_not_outdated(
+            &job,
+            &Broker::new(given_url(&common).as_deref(), &args.given, report)?,
+        )?;
+    }
+    Ok(code)
 }
 
 /// Runs `action` on a plain queue. If the broker or the queue is not found, the user may have meant a job of
@@ -107,6 +122,7 @@ fn on_job(
 ) -> Result<ExitCode, Fault> {
     let mut config = prepare_config(args, common, &action, report)?;
     add_job_details(&mut config, job);
+    declare_unused_queue(job, &config.connector, report)?;
 
     // Errors are ignored, because advice must not change the exit code.
     let print_next_step = |advice, report: &Report| {

@@ -63,9 +63,14 @@ fn extra_files_come_back_on_request_if_they_have_the_stem_of_the_output() {
         ended.expect(0)
     };
 
-    call("./make ::: x")
+    fleet
+        .worker("run -S a --transfer --output {}.bam ./make ::: x")
+        .expect(1)
         .says("`x.bam.bai`")
         .says("`--extra-files keep`");
+    assert_eq!(fleet.listing(""), "make");
+
+    call("--extra-files delete ./make ::: x");
     assert_eq!(fleet.listing(""), "make x.bam");
 
     call("--extra-files keep ./make ::: y").says("also written `unrelated`,");

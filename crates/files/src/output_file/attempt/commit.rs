@@ -1,12 +1,12 @@
 //! Commits the result of a successful command: stamps it, and gives it its final name.
 
-use super::Attempt;
-use crate::output_file::extras::Extras;
+use super::{Attempt, AttemptEnd};
+use crate::output_file::extras::{Extras, names_to_decide};
 use crate::output_file::file_info::{FileInfo, Version, is_older};
 use crate::output_file::maker::Prefix;
-use crate::output_file::mark::Mark;
+use crate::output_file::origin::plain_names;
 use crate::output_file::replacement::Replacement;
-use crate::output_file::rules::{self, Decision, Fate, Found, Loss};
+use crate::output_file::rules::{self, Decision, Found, Loss};
 use crate::output_file::settings::ExtraFiles;
 use crate::output_file::stamp::{CONSUMED, Role, Stamp};
 use crate::output_file::target::{Source, Survey};
@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
 use std::path::PathBuf;
+use wq_base::outdated::{Cause, Resolution};
 
 impl Attempt<'_> {
     /// Stamps the command's result, gives it its final name, and cleans up. A stamp records how a file was made. Extra
@@ -24,7 +25,7 @@ impl Attempt<'_> {
         &self,
         after: &Survey,
         warnings: &mut Vec<Warning>,
-    ) -> Result<(), CommitError> {
+    ) -> Result<AttemptEnd, CommitError> {
         let cannot_store = |error: io::Error| {
             CommitError::Other(format!(
                 "cannot store its output `{}`: {error}",
@@ -40,6 +41,11 @@ impl Attempt<'_> {
         let Some(result) = FileInfo::of_entry(self.path()) else {
             return Err(CommitError::Other(describe_missing_result(&extras)));
         };
+
+        let undecided = names_to_decide(&extras);
+        if self.target.settings.extra_files.is_none() && !undecided.is_empty() {
+            return Err(CommitError::Undecided(undecided));
+        }
 
         // The old output is judged as it is now, because the user may have edited it while the command ran.
         let old_output = self.target.facts_about(after.output.as_ref(), &self.before);
@@ -67,7 +73,8 @@ impl Attempt<'_> {
 
         // The stamps form a chain: the output's stamp names the first extra file, whose stamp names the next.
         let first_extra = kept_extras.name(0);
-        let is_stamped = self.stamp(&result, after, loss, first_extra);
+        let has_grown = self.has_grown_input(&result, after);
+        let is_stamped = self.stamp(&result, after, loss, first_extra, has_grown);
 
         // An output may be the marker of an edit in place, and must not reach the disk before that edit.
         for input in self.edited_inputs(after) {
@@ -79,19 +86,31 @@ impl Attempt<'_> {
 
         // Remove the directories of this attempt and of the other attempts. This precedes the last sync, so that the
         // sync covers the removals too.
-        self.dispose_of_extras(&extras, after, warnings);
+        staging::remove(self.staging.directory());
         self.leftovers.remove();
         leftovers::supersede_all(self.target, after);
         tree::sync(parent(&self.target.path)).map_err(cannot_store)?;
 
         self.target.settings.sizes.on_output(result.version.size);
-        warnings.extend(self.warn_of_change(&result, after));
 
         // Without a stamp, the new output may already count as outdated.
         if !is_stamped && self.judge_unforced() == Decision::Make {
             warnings.push(Warning::NeverUpToDate(self.target.path.clone()));
         }
-        Ok(())
+        Ok(self.end_after_commit(has_grown))
+    }
+
+    fn end_after_commit(&self, has_grown: bool) -> AttemptEnd {
+        if has_grown {
+            return AttemptEnd::Overtaken {
+                may_be_shared: self.target.settings.template.has_columns(),
+            };
+        }
+
+        match self.found {
+            Found::Nothing | Found::EmptyDirectory => AttemptEnd::Created,
+            _ => AttemptEnd::Replaced,
+        }
     }
 
     /// Stamps the command's `result`, and returns whether that was possible.
@@ -101,14 +120,30 @@ impl Attempt<'_> {
         after: &Survey,
         loss: Loss,
         first_extra: Option<OsString>,
+        has_grown: bool,
     ) -> bool {
-        let inputs = if self.target.settings.works_on_copies {
-            // The command cannot have touched an input file, so any change must make the output outdated.
-            self.before.input_versions()
-        } else {
-            // A command that edits its input must not run twice.
-            self.versions_after_command(result, after, loss)
-        };
+        // A command that has had copies cannot have touched an input file, so any change must make the input run again.
+        let works_on_copies = self.target.settings.works_on_copies;
+        let survey = if works_on_copies { &self.before } else { after };
+
+        let files = plain_names(self.before.input_files().chain(survey.input_files()));
+        let mut details = self.target.details(result, survey, &files);
+        if result.is_directory() {
+            details.tree = Some(tree::digest(self.path()));
+        }
+
+        let mut inputs = self.before.input_versions();
+        if !works_on_copies {
+            // A command that edits its input must not run twice. After growth, the stamp keeps the earlier versions, so that
+            // the details are read.
+            let left = self.versions_after_command(result, after, loss);
+            if has_grown {
+                inputs.extend(left.last().filter(|last| **last == CONSUMED));
+                details.grown = Some(left);
+            } else {
+                inputs = left;
+            }
+        }
 
         let stamp = Stamp {
             role: Role::Output,
@@ -117,7 +152,11 @@ impl Attempt<'_> {
             inputs,
             next: first_extra,
         };
-        stamp.write(self.path(), result)
+        let is_stamped = stamp.write(self.path(), result);
+        if is_stamped {
+            details.write(self.path());
+        }
+        is_stamped
     }
 
     /// Returns the versions of the input files, and a sign if `result` may be the only copy of anything.
@@ -160,37 +199,21 @@ impl Attempt<'_> {
         Ok(())
     }
 
-    /// Removes the attempt's directory after the commit. If the user has not said what happens to its `extras`, and they
-    /// may be the only copy of an input file, sets them aside instead.
-    fn dispose_of_extras(&self, extras: &[PathBuf], after: &Survey, warnings: &mut Vec<Warning>) {
-        let has_files = extras
-            .iter()
-            .any(|extra| !extra.is_dir() || staging::has_files(extra));
-        if !has_files || self.target.settings.extra_files.is_some() {
-            staging::remove(self.staging.directory());
-            return;
+    /// Whether an input file was still being written while the command made its `result`. Any other change may be
+    /// the command's own edit, unless the command has had copies.
+    fn has_grown_input(&self, result: &FileInfo, after: &Survey) -> bool {
+        let settings = self.target.settings;
+        let is_empty = result.is_file() && result.version.size == 0;
+        if is_empty || Cause::Growth.resolve(settings.on_change) == Resolution::Accept {
+            return false;
         }
 
-        let remains = self.remains(after);
-        self.dispose(remains, Mark::Kept(0), warnings);
-
-        if rules::fate_of_attempt(remains) == Fate::Delete {
-            let names = extras.iter().filter_map(|extra| extra.file_name());
-            warnings.push(Warning::ExtrasDeleted(names.map(PathBuf::from).collect()));
-        }
-    }
-
-    /// Returns the warnings that are due now because input files have changed while the command ran.
-    fn warn_of_change(&self, result: &FileInfo, after: &Survey) -> Vec<Warning> {
-        let sharing = &self.target.settings.sharing;
-        let warnings = self.changes(result, after).filter_map(|(_, input)| {
-            let warning = Warning::InputChanged {
-                input: input.path.clone(),
-                output: self.target.path.clone(),
-            };
-            sharing.unless_shared(self.target.body, &input.path, warning)
-        });
-        warnings.collect()
+        self.changes(result, after).any(|(old, new)| {
+            let has_grown = old.file.birth() == new.file.birth()
+                && old.file.version.size < new.file.version.size;
+            (has_grown || settings.works_on_copies)
+                && !settings.sharing.is_shared(self.target.body, &new.path)
+        })
     }
 
     /// Returns each input file that has changed while the command ran, as it was before and after. An empty `result`
@@ -216,6 +239,8 @@ impl Attempt<'_> {
 pub(super) enum CommitError {
     /// This file has the name of an extra file.
     InTheWay(PathBuf),
+    /// The user has not said what happens to the extra files with these names.
+    Undecided(Vec<PathBuf>),
     Other(String),
 }
 

@@ -9,7 +9,7 @@ use super::rules::{self, Decision, Facts, Fate, Found, Loss, Remains, Skip};
 use super::staging::{self, Staging};
 use super::target::{Survey, Target};
 use super::warning::Warning;
-use super::{parent, tree};
+use super::{describe_undecided, parent, shown, tree};
 use commit::CommitError;
 use memchr::memmem;
 use std::io;
@@ -44,6 +44,13 @@ pub enum CommandEnd {
 pub enum AttemptEnd {
     Created,
     Replaced,
+    /// The output is stored, but is outdated already, because an input file grew while the command ran.
+    Overtaken {
+        /// Whether a later input may still turn out to name that file too.
+        may_be_shared: bool,
+    },
+    /// The attempt is set aside, because the user has not said what happens to its extra files. The text is the error.
+    HasExtraFiles(String),
     /// Another attempt has completed the output in the meantime.
     Superseded,
     Failed {
@@ -95,7 +102,7 @@ impl<'a> Attempt<'a> {
         // Look at the input's files as they are before the command, and at what earlier attempts have left.
         let before = target.survey();
         let files = before.input_files().map(|source| &source.path);
-        warnings.extend(target.settings.sharing.observe(target.body, files));
+        target.settings.sharing.observe(target.body, files);
         let leftovers = Leftovers::inspect(target, &before, warnings).map_err(|obstacle| {
             CannotStart::Refused(format!("after an earlier attempt, {obstacle}"))
         })?;
@@ -105,11 +112,11 @@ impl<'a> Attempt<'a> {
             Decision::Make => {}
             Decision::Refuse => {
                 return Err(CannotStart::Refused(format!(
-                    "--force does not replace `{target}`, because this directory contains the input"
+                    "`{target}` is not replaced, because this directory contains the input"
                 )));
             }
             Decision::Skip(skip) => {
-                warnings.extend(warning_for(skip, target, &before));
+                warnings.extend(target.on_skip(skip));
                 let size = before.output.map_or(0, |output| output.version.size);
                 target.settings.sizes.on_output(size);
 
@@ -191,10 +198,8 @@ impl<'a> Attempt<'a> {
         let after = self.target.survey();
         let mut commit_error = None;
         if command == CommandEnd::Succeeded && !self.is_superseded() {
-            let had_output = !matches!(self.found, Found::Nothing | Found::EmptyDirectory);
             match self.commit(&after, warnings) {
-                Ok(()) if had_output => return AttemptEnd::Replaced,
-                Ok(()) => return AttemptEnd::Created,
+                Ok(end) => return end,
                 Err(error) => commit_error = Some(error),
             }
         }
@@ -222,6 +227,7 @@ impl<'a> Attempt<'a> {
     ) -> AttemptEnd {
         let (reason, file_in_the_way) = match commit_error {
             None => (None, None),
+            Some(CommitError::Undecided(names)) => return self.set_aside_for(&names),
             Some(CommitError::Other(text)) => (Some(text), None),
             Some(CommitError::InTheWay(file)) => {
                 let text = format!("cannot store its output `{}`", self.target);
@@ -248,6 +254,16 @@ impl<'a> Attempt<'a> {
         }
     }
 
+    /// Keeps all that the command has written, including the extra files with these `names`.
+    fn set_aside_for(&self, names: &[PathBuf]) -> AttemptEnd {
+        let kept = staging::set_mark(self.staging.directory(), Mark::Kept(0));
+        AttemptEnd::HasExtraFiles(format!(
+            "{}; what the command has written is kept in `{}`",
+            describe_undecided(names),
+            shown(&leftovers::as_typed(&kept, self.target))
+        ))
+    }
+
     /// Ends an attempt whose command has had only copies of the input files, and has not delivered its output. Nothing in
     /// the attempt's directory can be the only copy of anything.
     pub fn discard(self) {
@@ -265,12 +281,19 @@ impl<'a> Attempt<'a> {
         // Under `--force` the older output is up to date too, so an eviction alone proves nothing.
         let is_new = self.staging.is_superseded()
             || leftovers::modified(&self.target.path) != self.found_time;
-        is_new && matches!(self.judge_unforced(), Decision::Skip(_))
+        let is_current = |decision| {
+            !matches!(
+                decision,
+                Decision::Make | Decision::Refuse | Decision::Skip(Skip::Outdated(_))
+            )
+        };
+        is_new && is_current(self.judge_unforced())
     }
 
     fn judge_unforced(&self) -> Decision {
         rules::judge(Facts {
             is_forced: false,
+            on_change: None,
             ..self.target.facts(&self.target.survey())
         })
     }
@@ -305,23 +328,5 @@ impl<'a> Attempt<'a> {
 
         staging::create_marked(output, Mark::Stray(time)).ok()?;
         Some(Obstacle::StrayOutput(output.clone()))
-    }
-}
-
-fn warning_for(skip: Skip, target: &Target<'_>, survey: &Survey) -> Option<Warning> {
-    let output = target.path.clone();
-    match skip {
-        Skip::UpToDate | Skip::OtherCommand => None,
-        Skip::InPlace if target.settings.is_forced => Some(Warning::InPlaceWithForce(output)),
-        Skip::InPlace => Some(Warning::InPlace(output)),
-        Skip::StaleDirectory => {
-            let newest = survey
-                .input_files()
-                .max_by_key(|input| input.file.version.modified)?;
-            Some(Warning::StaleDirectory {
-                input: newest.path.clone(),
-                output,
-            })
-        }
     }
 }

@@ -85,8 +85,8 @@ struct World {
     versions: u32,
     /// The user's contents that neither the user nor a successful command has removed.
     precious: BTreeSet<String>,
-    /// Whether a warning has said that the current output may be out of date.
-    has_warned: bool,
+    /// Whether the input file was rewritten while the current output was made, which looks like the command's own edit.
+    was_overtaken: bool,
     is_edited: bool,
     /// The deleted files stay open, so that the history does not depend on when the disk reuses an inode number.
     deleted: Vec<File>,
@@ -103,7 +103,7 @@ impl World {
             has_attributes,
             versions: 0,
             precious: BTreeSet::new(),
-            has_warned: false,
+            was_overtaken: false,
             is_edited: false,
             deleted: Vec::new(),
         };
@@ -192,7 +192,7 @@ impl World {
                 };
                 if matches!(
                     attempt.finish(command, &mut warnings),
-                    AttemptEnd::Failed { .. }
+                    AttemptEnd::Failed { .. } | AttemptEnd::HasExtraFiles(_)
                 ) {
                     return;
                 }
@@ -206,9 +206,7 @@ impl World {
                 }
 
                 self.is_edited = false;
-                self.has_warned = warnings
-                    .iter()
-                    .any(|warning| matches!(warning, Warning::InputChanged { .. }));
+                self.was_overtaken = matches!(effect, Effect::IsOvertaken | Effect::Rotates);
             }
         }
 
@@ -254,7 +252,7 @@ impl World {
             return;
         };
 
-        if self.has_attributes && !self.has_warned && !self.is_edited {
+        if self.has_attributes && !self.was_overtaken && !self.is_edited {
             assert_eq!(result, format!("made from {input}"));
         }
     }

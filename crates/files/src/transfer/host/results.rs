@@ -1,14 +1,12 @@
 //! Decides, without I/O, which files of a successful command return, and whether its work would vanish on the host.
 
 use super::contents::{Changes, Contents};
-use crate::output_file::{ExtraFiles, enumerated, shown};
+use crate::output_file::{ExtraFiles, describe_undecided, enumerated, shown};
 use crate::transfer::error::TransferError;
 use crate::transfer::names::{below_directory, is_extra_of};
 use crate::transfer::settings::{OutputUse, TransferSettings};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-
-const KEEP_ADVICE: &str = "; `--extra-files keep` brings back the files beside the output whose names begin with its stem \
-    (with --force for the outputs that exist), and `--extra-files delete` silences this warning";
 
 /// What a command has left.
 pub(super) struct Results<'a> {
@@ -46,7 +44,7 @@ impl Results<'_> {
         match self.settings.extra_files {
             Some(ExtraFiles::Delete) => return Ok(selection),
             Some(ExtraFiles::Keep) => self.take_extras(output, &mut beside_out, &mut selection)?,
-            None => {}
+            None => self.check_for_extras(output, &beside_out)?,
         }
 
         // An empty output only marks that the command has run, so its real work is whatever else it has done.
@@ -63,15 +61,46 @@ impl Results<'_> {
         }
 
         if !written.is_empty() {
-            let may_be_kept = self.settings.extra_files.is_none()
-                && !written.iter().all(|path| (self.is_input)(path));
-            let advice = if may_be_kept { KEEP_ADVICE } else { "" };
             selection.warning = Some(format!(
-                "the command has also written {}, and such changes stay on the host and are deleted{advice}",
+                "the command has also written {}, and such changes stay on the host and are deleted",
                 enumerated(&written)
             ));
         }
         Ok(selection)
+    }
+
+    /// Fails if the command has written files that the `output` may need: those `beside_out`, and those that
+    /// `--extra-files keep` would bring back from beside the output's own name.
+    fn check_for_extras(&self, output: &Path, beside_out: &[PathBuf]) -> Result<(), TransferError> {
+        let has_content = |name: &&PathBuf| {
+            let mut files = self.out.0.iter().filter(|(_, file)| !file.is_dir());
+            files.any(|(path, _)| path.starts_with(name))
+        };
+        let beside_own_name = self
+            .changes
+            .created
+            .iter()
+            .filter(|path| self.is_extra(path, output));
+
+        let extras: Vec<_> = beside_out
+            .iter()
+            .filter(has_content)
+            .chain(beside_own_name)
+            .cloned()
+            .collect();
+        if extras.is_empty() {
+            return Ok(());
+        }
+        Err(TransferError::HasExtraFiles(describe_undecided(&extras)))
+    }
+
+    /// Whether `path`, in the working directory, is beside the own name of `output` and begins with its stem.
+    fn is_extra(&self, path: &Path, output: &Path) -> bool {
+        let is_beside = below_directory(output).is_some_and(|own| own.parent() == path.parent());
+        let has_stem = path
+            .file_name()
+            .is_some_and(|name| is_extra_of(name, output));
+        is_beside && has_stem && !(self.is_input)(path)
     }
 
     /// Fails if the work of a command without `--output` would vanish with its directory.
@@ -171,18 +200,15 @@ impl Results<'_> {
             path.file_name()
                 .is_some_and(|name| !self.out.0.contains_key(Path::new(name)))
         };
-        let returns = |path: &PathBuf| {
-            is_beside_own_name(path)
-                && has_stem(path)
-                && has_free_name(path)
-                && !(self.is_input)(path)
-        };
+        let written = self.changes.created.iter().chain(&self.changes.changed);
+        let returning: BTreeSet<_> = written
+            .filter(|path| self.is_extra(path, output) && has_free_name(path))
+            .cloned()
+            .collect();
         for paths in [&mut self.changes.created, &mut self.changes.changed] {
-            selection
-                .from_work
-                .extend(paths.iter().filter(|path| returns(path)).cloned());
-            paths.retain(|path| !returns(path));
+            paths.retain(|path| !returning.contains(path));
         }
+        selection.from_work.extend(returning);
 
         // Beside its own name a command may write anything, so only an empty set shows that files are missing.
         if has_own_name && selection.from_work.len() == 1 {

@@ -41,11 +41,7 @@ impl Advice {
     }
 
     pub(super) fn warn(&mut self, warning: &Warning) {
-        match warning.text_for(self.count(warning.into())) {
-            Some(text) if warning.is_note() => self.report.note(&text),
-            Some(text) => self.report.warn_always(&text),
-            None => {}
-        }
+        warning.print(self.count(warning.into()), &self.report);
     }
 
     /// Points out a file that the failed command with this `stderr` seems to have missed.

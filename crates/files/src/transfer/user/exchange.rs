@@ -188,7 +188,10 @@ impl Exchange<'_> {
         };
 
         let end = attempt.finish(CommandEnd::Succeeded, warnings);
-        if matches!(end, AttemptEnd::Created | AttemptEnd::Replaced) {
+        if matches!(
+            end,
+            AttemptEnd::Created | AttemptEnd::Replaced | AttemptEnd::Overtaken { .. }
+        ) {
             self.progress = Progress::Succeeded {
                 session: self.files.session,
                 has_stdout,

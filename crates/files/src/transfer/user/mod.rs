@@ -19,7 +19,6 @@ use super::link::{Channel, FilePacket, Stream};
 use super::settings::TransferSettings;
 use super::traffic::Traffic;
 use super::tree::size_of_tree;
-use crate::output_file::OutputSettings;
 use crate::transfer::job::{ByteCounts, InputCheck};
 use advice::Advice;
 use claims::{Claims, HasLease, Progress};
@@ -166,14 +165,6 @@ impl Server {
             let _ = thread.join();
         }
 
-        for warning in self
-            .settings
-            .output
-            .iter()
-            .flat_map(OutputSettings::last_warnings)
-        {
-            self.advice().warn(&warning);
-        }
         self.advice().warn_of_unmatched();
     }
 

@@ -8,7 +8,7 @@ mod remote;
 mod work;
 
 use clap::Args;
-pub use command::CommandArgs;
+pub use command::{CHANGED_ACTIONS, CommandArgs};
 pub use job::BrokerArgs;
 pub use remote::HOST_LIST_TIP;
 use remote::RemoteArgs;

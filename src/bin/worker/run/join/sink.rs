@@ -238,7 +238,7 @@ impl OutcomeSink for PrintingSink<'_> {
             Progress::Lines(_) | Progress::Retry(..) => drop(self.print(output)),
             Progress::Hosts(fates) => self.results.borrow_mut().tally.hosts.extend(fates),
             Progress::Transferred(bytes) => self.results.borrow_mut().tally.transferred.add(*bytes),
-            Progress::FullDisk(text) => {
+            Progress::FullDisk(text) | Progress::ExtraFiles(text) => {
                 let fault = Fault::new(Kind::InputOutput, text);
                 self.results.borrow_mut().fault.get_or_insert(fault);
                 let _ = self.notices.0.send(Notice::Halt(HaltAction::Drain));

@@ -39,9 +39,8 @@ pub struct RunArgs {
     /// With COMMAND and a list, this option continues the job that -q names. Without -q, it continues the job that
     /// ran the same command in this directory. If there is no such job, a new job starts.
     ///
-    /// Inputs are compared as text. An input that has succeeded counts as done, even if its file, the script or a
-    /// variable has changed since. The output of finished inputs is not printed again, so collect the output with
-    /// `>>`.
+    /// Inputs are compared as text. An input that has succeeded counts as done unless it is outdated; see --changed.
+    /// The output of finished inputs is not printed again, so collect the output with `>>`.
     ///
     /// Without COMMAND, job NAME continues with its recorded command and list. NAME defaults to this directory's
     /// latest unfinished job. Options that you give, such as -j and -S, replace the recorded options.

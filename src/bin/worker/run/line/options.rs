@@ -50,6 +50,10 @@ impl RunOptions {
         self.halt().mode != HaltMode::Never
     }
 
+    pub fn halts_on_success(&self) -> bool {
+        self.halt().counts_successes()
+    }
+
     /// Builds the settings that the run passes to its workers. `has_terminal` says whether a person watches stdout.
     pub fn settings(&self, batches: Batches, has_terminal: bool) -> JobSettings {
         JobSettings {
@@ -64,7 +68,7 @@ impl RunOptions {
                 (false, true) => Live::WithOneSlot,
                 (false, false) => Live::Never,
             },
-            halts_on_success: self.halt().counts_successes(),
+            halts_on_success: self.halts_on_success(),
             halts_on_failure: self.halt().counts_failures(),
             wants_attempts: false,
             wants_starts: false,

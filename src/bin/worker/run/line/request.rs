@@ -1,6 +1,7 @@
 //! What a command line asks of `worker run`. The options are interpreted once, here, and later steps use the result.
 
 use super::args::RunArgs;
+use crate::consume::CHANGED_ACTIONS;
 use crate::consume::refusals::TypedLine;
 use crate::run::client::Call;
 use rustix::fs::{FileType, fstat};
@@ -9,6 +10,7 @@ use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 use work_queue::cli::QUEUE_TYPES;
 use wq_amqp::connector::RetryFor;
+use wq_base::outdated::OnChange;
 use wq_job::record::source::is_separator;
 use wq_options::GivenOption;
 use wq_options::name::Name;
@@ -37,6 +39,8 @@ pub struct RunRequest {
     pub list: ListRequest,
     pub output: OutputRequest,
     pub is_dry_run: bool,
+    /// The value of `--changed`, which a call without a list does not take from the job.
+    pub on_change: Option<OnChange>,
     /// Whether the line has GNU parallel's `--trc` or `--return`.
     pub has_copying_spelling: bool,
     queue_type: Option<QueueType>,
@@ -106,6 +110,7 @@ impl RunRequest {
                 joblog: args.joblog.clone(),
             },
             is_dry_run: args.dry_run,
+            on_change: text(Name::Changed).and_then(|name| CHANGED_ACTIONS.value_of(name)),
             has_copying_spelling: args.has_copying_spelling(),
             queue_type: text(Name::QueueType).and_then(|name| QUEUE_TYPES.value_of(name)),
             retry_for: args.retry_for,

@@ -1,18 +1,20 @@
 //! The last lines of a run: the totals, the causes of failures, and the commands that continue the job.
 
 use super::failures::Failures;
+use super::outdated::Outdated;
 use super::tally::Tally;
 use wq_admin as admin;
 use wq_admin::columns::compact;
 use wq_job::broker::Broker;
 use wq_job::destination::latest_redirection;
-use wq_job::next_step::{order_caveat, with_caveats};
+use wq_job::next_step::{order_caveat, outdated_earlier, with_caveats};
 use wq_job::progress::arrivals::MissingFiles;
 use wq_job::progress::figures::{DOUBTFUL, Figures, INCOMPLETE, JobStatus};
 use wq_job::progress::restarts::Restarted;
 use wq_job::record::End;
 use wq_job::store::Job;
 use wq_ledger::{Counts, Totals};
+use wq_options::name::Name;
 
 use std::time::Duration;
 use wq_base::output::{Fields, Report, Verbosity, stdout_file};
@@ -26,6 +28,11 @@ const GONE_CAUSE: &str = "unless you have removed the inputs that are gone, the 
 
 const RETRY_ADVICE: &str =
     "if the command can safely run twice, add --retries 3 to retry a failed input";
+
+const RUN_CAVEAT: &str = "`--changed run` also runs the inputs that `--changed skip` would accept, so use it with the very \
+    command and variables of this call";
+
+const EXTRA_FILES_ADVICE: &str = "add `--extra-files keep` or `--extra-files delete` to that line";
 
 const NEW_FILE_ADVICE: &str =
     "send its output to a new file, because the present file already has output of those inputs";
@@ -45,8 +52,11 @@ pub struct Observed {
     /// The job's outcomes before this run.
     pub before: Totals,
     pub tally: Tally,
+    pub outdated: Outdated,
     /// Whether retries are off by default.
     pub lacks_retries: bool,
+    /// Whether the run has stopped because the user has not said what happens to extra files.
+    pub has_extra_files: bool,
     pub restarted: Option<Restarted>,
     /// The number of failed inputs of which this run has printed some stdout.
     pub partial_outputs: u64,
@@ -95,16 +105,18 @@ impl Summary<'_> {
         }
 
         let resume = self.resume_line();
+        let state = self.figures.as_ref().ok().map(|figures| figures.state);
+        let is_settled = matches!(state, Some(JobStatus::Done | JobStatus::Outdated));
         if report.is_quiet() || report.is_json() {
-            if code != ExitCode::DONE {
+            // The outdated inputs have had their error.
+            let is_explained = state == Some(JobStatus::Outdated) && resume.is_none();
+            if code != ExitCode::DONE && !is_explained {
                 self.print_as_error(resume, config, report);
             }
             return;
         }
 
-        let figures = self.figures.as_ref();
-        let is_done = figures.is_ok_and(|figures| figures.state == JobStatus::Done);
-        let lines = if is_done && resume.is_none() {
+        let lines = if is_settled && resume.is_none() {
             self.lines_when_done(config)
         } else {
             self.lines_with_work_left(resume, config, report)
@@ -112,8 +124,21 @@ impl Summary<'_> {
         report.summary(&lines);
     }
 
-    /// Points out the inputs that the totals say nothing about.
+    /// Reports the outdated inputs, and points out the inputs that the totals say nothing about.
     fn print_caveats(&self, report: &Report) {
+        let outdated = &self.observed.outdated;
+        outdated.report(report);
+        let has_skipped =
+            Name::Changed.value(&self.job.record.work().options) == Some("skip".as_ref());
+        if has_skipped && outdated.count() > 0 {
+            report.warn_always(RUN_CAVEAT);
+        }
+        if let Ok(figures) = &self.figures
+            && let earlier @ 1.. = figures.outdated.saturating_sub(outdated.count())
+        {
+            report.error(&outdated_earlier(self.job, earlier, self.broker).into());
+        }
+
         if self.job.record.sent.is_none() {
             let remedy = if self.job.has_digests() {
                 ""
@@ -136,7 +161,6 @@ impl Summary<'_> {
         let further = [
             ("up_to_date", self.observed.tally.up_to_date),
             ("replaced", self.observed.tally.replaced),
-            ("from_other_command", self.observed.tally.from_other_command),
             ("done_by_others", self.by_others),
             ("bytes_sent", self.observed.tally.transferred.sent),
             ("bytes_received", self.observed.tally.transferred.received),
@@ -285,6 +309,9 @@ impl Summary<'_> {
 
     /// Returns what the user must know about the output of the line that continues the job.
     fn output_caveat(&self) -> Option<String> {
+        if self.observed.has_extra_files {
+            return Some(EXTRA_FILES_ADVICE.to_owned());
+        }
         if self.observed.has_spoiled_stdout() {
             return Some(NEW_FILE_ADVICE.to_owned());
         }
@@ -423,11 +450,10 @@ impl Summary<'_> {
         lines
     }
 
-    /// Returns the facts that get a summary line of their own: lost or unused hosts, files of another command, and
+    /// Returns the facts that get a summary line of their own: lost or unused hosts, and
     /// restarted inputs. Any warnings about them may be far up in a long log.
     fn incidents(&self) -> Vec<String> {
         let mut lines = self.observed.tally.hosts.remarks();
-        lines.extend(self.observed.tally.other_command_remark());
 
         if let Some(Restarted { count, list }) = &self.observed.restarted {
             lines.push(format!(
@@ -446,7 +472,10 @@ impl Summary<'_> {
     /// The queue may still have tasks that were not in the list, which `--resume` runs.
     fn has_stopped_at_the_end(&self) -> bool {
         let has_only_successes = self.figures.as_ref().is_ok_and(|figures| {
-            let is_open = matches!(figures.state, JobStatus::Unfinished | JobStatus::Done);
+            let is_open = matches!(
+                figures.state,
+                JobStatus::Unfinished | JobStatus::Outdated | JobStatus::Done
+            );
             is_open && figures.left + self.totals.held + self.revoked() == 0
         });
         has_only_successes && self.job.record.end.is_none() && !self.has_errors
@@ -454,7 +483,10 @@ impl Summary<'_> {
 
     fn may_resume(&self) -> bool {
         self.figures.as_ref().ok().is_none_or(|figures| {
-            let is_open = matches!(figures.state, JobStatus::Unfinished | JobStatus::Done);
+            let is_open = matches!(
+                figures.state,
+                JobStatus::Unfinished | JobStatus::Outdated | JobStatus::Done
+            );
             figures.left + figures.dead + self.totals.held > 0
                 || (is_open && self.job.record.end.is_none())
         })
@@ -485,7 +517,10 @@ impl Summary<'_> {
             parts.push(format!("{up_to_date} up to date"));
         }
         if let Some(earlier) = self.earlier {
-            parts.push(format!("{} done earlier", earlier.listed));
+            let still_done = earlier
+                .listed
+                .saturating_sub(self.job.record.changed_inputs);
+            parts.push(format!("{still_done} done earlier"));
         } else if let count @ 1.. = self.counts_before().done.min(figures.done) {
             parts.push(format!("{count} done earlier"));
         }
@@ -504,6 +539,7 @@ impl Summary<'_> {
 
         let others = [
             (figures.dead, "failed"),
+            (figures.outdated, "outdated"),
             (self.failures.suspects(), "with a suspect reply"),
             (self.observed.missing.revoked(), "without an output here"),
             (self.observed.unsynced, "not safely on the disk"),

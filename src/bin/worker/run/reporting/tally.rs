@@ -1,6 +1,5 @@
 //! Counts the outcomes that the workers of this call have reported. The ledger counts those of the whole job.
 
-use wq_base::counted;
 use wq_files::transfer::ByteCounts;
 use wq_sender::ResultCounts;
 use wq_slots::sink::{Ending, HostFates, OutputRemark, TaskOutcome};
@@ -11,8 +10,6 @@ pub struct Tally {
     pub done: u64,
     /// The number of inputs that count as successes without having run, because their `--output` file was up to date.
     pub up_to_date: u64,
-    /// How many of the files that were up to date another command had made.
-    pub from_other_command: u64,
     /// The number of `--output` files that have taken the place of an older version.
     pub replaced: u64,
     pub failed: u64,
@@ -25,6 +22,7 @@ pub struct Tally {
 impl Tally {
     pub fn count(&mut self, outcome: &TaskOutcome) {
         let counter = match outcome.ending {
+            Ending::Outdated => return,
             _ if outcome.is_up_to_date => &mut self.up_to_date,
             Ending::Done | Ending::Retried => &mut self.done,
             Ending::Dead | Ending::Discarded if outcome.failure.is_some() => &mut self.failed,
@@ -32,11 +30,7 @@ impl Tally {
         };
         *counter += 1;
 
-        match outcome.remark {
-            Some(OutputRemark::Replaced) => self.replaced += 1,
-            Some(OutputRemark::OtherCommand) => self.from_other_command += 1,
-            None => {}
-        }
+        self.replaced += u64::from(outcome.remark == Some(OutputRemark::Replaced));
     }
 
     /// Returns what a summary says about the older files of `--output`, if any were replaced.
@@ -46,17 +40,6 @@ impl Tally {
             1 => Some("1 file was replaced".to_owned()),
             count => Some(format!("{count} files were replaced")),
         }
-    }
-
-    /// Returns the summary's line about the skipped files that another command has made, if there are any.
-    pub fn other_command_remark(&self) -> Option<String> {
-        if self.from_other_command == 0 {
-            return None;
-        }
-        let files = counted(self.from_other_command, "skipped file");
-        Some(format!(
-            "another command made {files}; --force makes them again"
-        ))
     }
 
     /// Returns what a summary says about the files of `--transfer`, if any have travelled.

@@ -9,6 +9,7 @@ use crate::run::line::job_args::takes_input_as_argument;
 use crate::run::reporting::summary::{Observed, Summary};
 use std::time::Instant;
 use wq_admin as admin;
+use wq_amqp::connector::Connector;
 use wq_base::output::Report;
 use wq_base::{ExitCode, Fault, Kind};
 use wq_job::broker::{Broker, with_connection};
@@ -29,6 +30,8 @@ pub struct Conclusion<'a> {
     pub watch: Option<&'a Watch>,
     /// Gives access to the broker. `None` if the input list had nothing left to run.
     pub config: Option<admin::Config>,
+    /// Starts the broker if `config` is `None`, and older jobs turn out to need it.
+    pub connect_late: Option<&'a dyn Fn() -> anyhow::Result<Connector>>,
     pub started: Instant,
     pub sink: LedgerSink,
     /// The errors from running the tasks and from sending the input list.
@@ -45,6 +48,11 @@ impl Conclusion<'_> {
 
         // A success does not count if its output file was written to a disk that this machine does not share.
         self.sink.revoke_misplaced();
+        if let Some(count) = self.sink.changed_inputs() {
+            // This changes the record only in memory. `carry_out` saves it.
+            self.job.record.apply(Transition::ChangesFound(count));
+        }
+
         // Take these totals before `figures` adds the outcomes of other workers.
         let own_totals = self.sink.totals();
         let mut figures = self.figures(&stop, report);
@@ -95,9 +103,13 @@ impl Conclusion<'_> {
 
     /// An error is ignored, because it only leaves the older jobs as they were.
     fn complete_older_jobs(&self, report: &Report) {
-        if let (Some(config), Some(files)) = (&self.config, self.sink.take_made_files()) {
-            let connector = config.connector.without_retries();
-            let _ = older_jobs::complete(&self.job, &files, &connector, report);
+        let connect = || match (&self.config, self.connect_late) {
+            (Some(config), _) => Some(config.connector.without_retries()),
+            (None, connect) => connect?().ok(),
+        };
+
+        if let Some(files) = self.sink.take_made_files() {
+            let _ = older_jobs::complete(&self.job, &files, connect, report);
         }
     }
 

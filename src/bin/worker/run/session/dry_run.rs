@@ -1,68 +1,59 @@
 //! `--dry-run`: prints the commands of a job, without a broker.
 
+use super::feed::OpenList;
+use super::output_check::OutputCheck;
+use super::review::Review;
 use crate::run::line::plan::Plan;
-use std::collections::VecDeque;
+use crate::run::reporting::outdated::Outdated;
 use std::env;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::Path;
-use wq_base::output::stdout_fault;
+use wq_base::output::{Report, stdout_fault};
 use wq_base::{ExitCode, Fault, Kind, escape, stdio};
-use wq_files::output_file::{OutputSettings, Target};
-use wq_job::outputs::Owners;
+use wq_files::output_file::{OutputSettings, Skip, Target};
+use wq_ledger::Ledger;
+use wq_ledger::matching::Matcher;
 use wq_sender::ListRecord;
 use wq_template::{CommandDisplay, Input};
 
-/// Prints the command that would run for each input in `records`, except for inputs whose `--output` file is up to
-/// date.
+/// Prints the command of each input of `list` that would run, and reports the outdated inputs. `matcher`, `review` and
+/// `ledger` know what the job has done.
 pub fn print_commands(
     plan: &Plan,
-    records: impl Iterator<Item = Result<ListRecord, Fault>>,
+    list: OpenList,
+    matcher: Matcher,
+    review: &Review,
+    ledger: &Ledger,
+    report: &Report,
 ) -> anyhow::Result<ExitCode> {
     let command = &plan.args.worker.command;
     let display = command.display()?;
+    let settings = command.output_settings();
 
-    let Some(settings) = command.output_settings() else {
-        for record in records {
-            print_command(&display, &record?)?;
+    let can_see_outputs = settings.is_some() && enter_workdir(plan);
+    let outputs = OutputCheck::of_dry_run(&plan.args, can_see_outputs);
+    let feed = list.into_feed(matcher, review.clone(), outputs);
+
+    let mut outdated = Outdated::default();
+    feed.preview(ledger, report, |record, skip| match (skip, &settings) {
+        (None, None) => print_command(&display, record),
+        (None, Some(settings)) => {
+            target_of(record, settings).and_then(|_| print_command(&display, record))
         }
-        return Ok(ExitCode::DONE);
-    };
-
-    let can_see_outputs = enter_workdir(plan);
-    let mut owners = Owners::new(settings.clone(), Path::new("."));
-    let mut records = records.fuse();
-    while let Some(record) = records.next() {
-        let mut group = group_to_claim(record?, &mut records, &owners)?;
-        owners.claim_all(&mut group);
-
-        for record in &group {
-            let target = target_of(record, &settings)?;
-            let is_up_to_date = can_see_outputs && target.is_skipped();
-            if !is_up_to_date {
-                print_command(&display, record)?;
-            }
+        (Some(Skip::Outdated(cause)), Some(settings)) => {
+            outdated.add(cause, target_of(record, settings)?.path());
+            Ok(())
         }
-    }
+        (Some(_), _) => Ok(()),
+    })?;
 
-    Ok(ExitCode::DONE)
-}
-
-/// Returns the inputs whose outputs must be claimed together. That is `first` alone, unless its output may be a later
-/// input. In that case the `rest` of the list is read and included.
-fn group_to_claim(
-    first: ListRecord,
-    rest: impl Iterator<Item = Result<ListRecord, Fault>>,
-    owners: &Owners,
-) -> Result<VecDeque<ListRecord>, Fault> {
-    let needs_rest = owners.may_replace_later_input(&first);
-
-    let mut group = VecDeque::from([first]);
-    if needs_rest {
-        for record in rest {
-            group.push_back(record?);
-        }
-    }
-    Ok(group)
+    outdated.extend(review.outdated());
+    outdated.report(report);
+    Ok(if outdated.count() > 0 {
+        ExitCode::FAILURE
+    } else {
+        ExitCode::DONE
+    })
 }
 
 /// Returns the `--output` file of `record`. Fails if the file cannot be named, or is also the output of another input.
@@ -71,7 +62,10 @@ fn target_of<'a>(
     settings: &'a OutputSettings,
 ) -> Result<Target<'a>, Fault> {
     let target = Target::new(settings, &record.body).map_err(|why| input_fault(record, &why))?;
-    match record.same_output_as {
+    match record
+        .same_output_as
+        .filter(|owner| owner.get() != record.number)
+    {
         Some(owner) => Err(input_fault(record, &target.conflict_with(owner.get()))),
         None => Ok(target),
     }

@@ -1,21 +1,30 @@
 //! A list whose inputs get their positions in the job as they are read.
 
-use super::partial_files::PartialFiles;
+use super::output_check::OutputCheck;
 use super::review::Review;
+use super::selector::{Selector, prepend, refusal};
 use super::sink::LedgerSink;
 use crate::consume::CommandArgs;
 use crate::run::line::advice::WORDS_TIP;
 use std::collections::VecDeque;
+use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::{iter, mem};
+use std::time::{Duration, Instant};
 use wq_base::output::{Report, Verbosity};
 use wq_base::{Fault, Kind};
-use wq_job::outputs::Outputs;
+use wq_files::output_file::Skip;
 use wq_job::store::Job;
-use wq_ledger::matching::{Matcher, Mismatch};
-use wq_ledger::{DigestFile, Ledger, MAX_DIGESTS};
+use wq_ledger::matching::Matcher;
+use wq_ledger::{DigestFile, Ledger, MAX_DIGESTS, Order};
 use wq_sender::{Filter, Filtered, List, ListConfig, ListRecord, Lookahead};
+
+/// How long a pipe may stay silent before a new job starts although it has no work yet. Other commands may be waiting to see
+/// that job.
+const MAX_SILENCE: Duration = Duration::from_millis(500);
+
+/// After this time, a note says why nothing runs yet.
+const SLOW_CHECK: Duration = Duration::from_secs(3);
 
 /// The limits, in inputs and in bytes, on how much of an input list is read ahead to decide which job it continues.
 const SAMPLE_SIZE: usize = 10_000;
@@ -25,7 +34,7 @@ const SAMPLE_BYTES: usize = 1 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Content {
     Empty,
-    /// The list has ended, and each input has succeeded.
+    /// The list has ended, and each input has succeeded or needs no task because of its output.
     Done,
     Work,
 }
@@ -40,12 +49,13 @@ pub struct OpenList {
 pub struct Feed {
     list: List,
     peeked: VecDeque<ListRecord>,
-    matcher: Matcher,
-    review: Review,
-    partial_files: PartialFiles,
+    selector: Selector,
     /// The number of inputs that the job had before it got this input list.
     inputs_before: u64,
-    /// The inputs that have been read and given their positions in the job, but have not been sent yet.
+    pub started: Instant,
+    /// What the list has shown so far.
+    content: Content,
+    /// The inputs that have been read and selected, but have not been sent yet.
     ahead: VecDeque<ListRecord>,
 }
 
@@ -87,15 +97,15 @@ impl OpenList {
     }
 
     /// Turns the input list into a `Feed`, which numbers the inputs and leaves out the finished ones. If `sample` has
-    /// read inputs ahead, call [`Feed::read_ahead`] or [`Feed::into_work`] next, because any other use would lose them.
-    pub fn into_feed(self, matcher: Matcher, review: Review) -> Feed {
+    /// read inputs ahead, call [`Feed::read_ahead`] or [`Feed::preview`] next, because any other use would lose them.
+    pub fn into_feed(self, matcher: Matcher, review: Review, outputs: Option<OutputCheck>) -> Feed {
         Feed {
             list: self.list,
             peeked: self.peeked,
             inputs_before: matcher.inputs(),
-            matcher,
-            review,
-            partial_files: PartialFiles::default(),
+            selector: Selector::new(matcher, review, outputs),
+            started: Instant::now(),
+            content: Content::Empty,
             ahead: VecDeque::new(),
         }
     }
@@ -103,21 +113,16 @@ impl OpenList {
 
 impl Feed {
     pub fn review(&self) -> Review {
-        self.review.clone()
+        self.selector.review.clone()
     }
 
     /// Returns the number of inputs in the job, including the new inputs read so far.
     pub fn inputs(&self) -> u64 {
-        self.matcher.inputs()
+        self.selector.matcher.inputs()
     }
 
     pub fn inputs_before(&self) -> u64 {
         self.inputs_before
-    }
-
-    /// Returns how many finished inputs [`Self::read_ahead`] has left out.
-    pub fn skipped(&self) -> u64 {
-        self.matcher.removed_count()
     }
 
     pub fn is_typed(&self) -> bool {
@@ -128,76 +133,123 @@ impl Feed {
     /// done, or has work. With `-n`, it also reads until the list has repeated all of the job's earlier groups of
     /// lines, so that a list that differs from them is refused before anything runs.
     pub fn read_ahead(&mut self, ledger: &Ledger, report: &Report) -> Result<Content, Fault> {
-        let mut content = Content::Empty;
-        while content != Content::Work || self.matcher.may_refuse() {
-            let Some((count, records)) = self.read(report)? else {
-                break;
-            };
-
-            let must_run = |record: &ListRecord| !ledger.has_succeeded(record.number);
-            // An input that was skipped as too large counts as work, so that the code that sends the list runs and
-            // reports it.
-            if records.iter().any(must_run) || self.list.has_skipped_record() {
-                content = Content::Work;
-            } else if count > 0 && content == Content::Empty {
-                content = Content::Done;
-            }
-            self.ahead.extend(records);
-        }
-        Ok(content)
+        self.read_while(ledger, report, |_| Ok(true))?;
+        Ok(self.content)
     }
 
-    /// Returns the records that would run, for a dry run.
-    pub fn into_work(
+    /// Like [`Self::read_ahead`], for a new job. Returns whether the whole list is known to need no task because of its
+    /// outputs.
+    pub fn has_nothing_to_do(&mut self, report: &Report) -> Result<bool, Fault> {
+        let may_skip = self
+            .selector
+            .outputs
+            .as_ref()
+            .is_some_and(OutputCheck::may_skip_inputs);
+        if !may_skip || self.is_typed() {
+            return Ok(false);
+        }
+
+        let no_outcomes = Ledger::new(Order::AsFinished);
+        let has_ended =
+            self.read_while(&no_outcomes, report, |list| list.await_records(MAX_SILENCE))?;
+        Ok(has_ended && self.content == Content::Done)
+    }
+
+    /// Reads ahead while no input must run and the list `is_ready`. Returns whether the list has ended.
+    fn read_while(
+        &mut self,
+        ledger: &Ledger,
+        report: &Report,
+        is_ready: impl Fn(&mut List) -> Result<bool, Fault>,
+    ) -> Result<bool, Fault> {
+        let mut note_due = Some(self.started + SLOW_CHECK);
+        while self.content != Content::Work || self.selector.matcher.may_refuse() {
+            if !is_ready(&mut self.list)? {
+                return Ok(false);
+            }
+            let Some(mut records) = self.read(report)? else {
+                return Ok(true);
+            };
+
+            let count = self
+                .selector
+                .select(&mut records, Lookahead::Allowed, report)?;
+            // An input that was skipped as too large counts as work, so that the code that sends the list runs and
+            // reports it. So does a list that is too long for a job to remember.
+            let has_work = records
+                .iter()
+                .any(|record| self.selector.must_run(record, ledger))
+                || self.selector.is_holding()
+                || self.list.has_skipped_record()
+                || self.inputs() > MAX_DIGESTS;
+            if has_work {
+                self.content = Content::Work;
+            } else if count > 0 && self.content == Content::Empty {
+                self.content = Content::Done;
+            }
+            self.ahead.extend(records);
+
+            if self.content == Content::Done
+                && note_due.take_if(|due| *due < Instant::now()).is_some()
+            {
+                report.note("checking the list; no input has had to run so far");
+            }
+        }
+        Ok(false)
+    }
+
+    /// For a dry run, passes each input that has not succeeded to `show`, with the reason if it needs no task.
+    pub fn preview(
         mut self,
         ledger: &Ledger,
         report: &Report,
-    ) -> impl Iterator<Item = Result<ListRecord, Fault>> {
-        iter::from_fn(move || {
-            while self.ahead.is_empty() {
-                self.matcher.take_new();
-                self.matcher.take_removed();
-                match self.read(report).transpose()? {
-                    Ok((_, records)) => self.ahead = records,
-                    Err(fault) => return Some(Err(fault)),
-                }
-                self.ahead
-                    .retain(|record| !ledger.has_succeeded(record.number));
+        mut show: impl FnMut(&ListRecord, Option<Skip>) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        let mut lookahead = Lookahead::Allowed;
+        while lookahead == Lookahead::Allowed {
+            let records = self.read(report)?;
+            if records.is_none() {
+                lookahead = Lookahead::Over;
             }
-            self.ahead.pop_front().map(Ok)
-        })
+
+            let mut records = records.unwrap_or_default();
+            self.selector.select(&mut records, lookahead, report)?;
+            for record in records
+                .iter()
+                .filter(|record| self.selector.is_open(record, ledger))
+            {
+                show(record, self.selector.skip(record))?;
+            }
+
+            self.selector.matcher.take_new();
+            self.selector.matcher.take_removed();
+        }
+        Ok(())
     }
 
-    /// Reads and numbers the next records. Returns how many were read, and the records that must still run or print
-    /// their output. Returns `None` at the end of the list.
-    fn read(&mut self, report: &Report) -> Result<Option<(usize, VecDeque<ListRecord>)>, Fault> {
-        let records = if self.peeked.is_empty() {
-            self.list.read(report)?
-        } else {
-            Some(mem::take(&mut self.peeked))
-        };
-        let Some(mut records) = records else {
-            self.review.warn_about_changes();
-            return self.matcher.check_end().map(|()| None).map_err(refusal);
-        };
+    /// Returns the next records, or `None` at the end of the list.
+    fn read(&mut self, report: &Report) -> Result<Option<VecDeque<ListRecord>>, Fault> {
+        if !self.peeked.is_empty() {
+            return Ok(Some(mem::take(&mut self.peeked)));
+        }
 
-        self.partial_files.leave_out(&mut records, report);
-        let count = records.len();
-        let assigned = self
-            .matcher
-            .assign(&mut records, &mut self.review.observer());
-        assigned.map_err(refusal)?;
-        Ok(Some((count, records)))
+        let records = self.list.read(report)?;
+        if records.is_none() {
+            self.selector.review.note_gone_output(report);
+            self.selector.matcher.check_end().map_err(refusal)?;
+        }
+        Ok(records)
     }
 
     /// Stores the hashes of the inputs that are new to `job`. Call this if the input list is not sent because all its
     /// inputs are done ([`Content::Done`]). Such a list can still have new inputs, if other jobs have done them.
     pub fn record_digests(&mut self, job: &Job) -> Result<(), Fault> {
-        let new = self.matcher.take_new();
+        self.selector.save_claims(job)?;
+
+        let new = self.selector.matcher.take_new();
         if new.is_empty() {
             return Ok(());
         }
-
         let recorded = job.open_digests(self.inputs_before)?.append(&new);
         recorded.map_err(|error| job.cannot_write(&error))
     }
@@ -205,38 +257,26 @@ impl Feed {
     /// Records in `sink` which inputs the list has. Call this instead of sending the list if all its inputs are already
     /// done ([`Content::Done`]).
     pub fn record_without_sending(mut self, job: &Job, sink: &LedgerSink) {
-        sink.admit(&mut self.ahead, &self.matcher.take_removed());
-        self.review.finish(job);
+        self.selector.review.begin(job);
+        sink.report_successes_to(self.review());
+        self.selector.admit(&mut self.ahead, sink);
     }
 
-    /// Prepares the input list for sending. Returns its unread rest, a filter that numbers and records each input as it
-    /// is sent, and a counter of the job's inputs. `sink` records which inputs the list has. It may be `None` for a
-    /// job's first list, which simply has all inputs in order.
+    /// Prepares the input list for sending. Returns its unread rest, a filter that numbers each input and records it in
+    /// `sink` as it is sent, and a counter of the job's inputs.
     pub fn into_parts(
         mut self,
         job: &Job,
         command: &CommandArgs,
         digests: DigestFile,
-        sink: Option<LedgerSink>,
+        sink: LedgerSink,
         report: &Report,
     ) -> Result<(List, Filter, Arc<AtomicU64>), Fault> {
         if command.display()?.contains_body() {
             self.list.pass_as_arguments();
         }
-        let outputs = match command.output_settings() {
-            Some(settings) => Some(Outputs::open(job, settings)?),
-            None => None,
-        };
 
         let input_count = Arc::new(AtomicU64::new(self.inputs_before));
-        let mut selector = Selector {
-            partial_files: self.partial_files,
-            matcher: self.matcher,
-            review: self.review,
-            ahead: self.ahead,
-            outputs,
-            is_holding: false,
-        };
         let mut recorder = Recorder {
             job: job.clone(),
             digests,
@@ -246,72 +286,23 @@ impl Feed {
         let report = report.for_thread(Verbosity::Normal);
 
         // The sender calls the filter with each chunk of records that it reads.
+        let Self {
+            list,
+            mut selector,
+            mut ahead,
+            ..
+        } = self;
         let filter = move |records: &mut VecDeque<ListRecord>, lookahead| {
-            selector.select(records, &report)?;
-            if selector.must_hold(records, lookahead) {
-                selector.hold(records);
+            selector.select(records, lookahead, &report)?;
+            if selector.is_holding() {
                 return Ok(Filtered::Held);
             }
 
-            selector.release(records)?;
-            recorder.record(records, &mut selector.matcher, &report)?;
+            prepend(&mut ahead, records);
+            recorder.record(records, &mut selector, &report)?;
             Ok(Filtered::Passed)
         };
-        Ok((self.list, Box::new(filter), input_count))
-    }
-}
-
-/// Decides which records of a list that is being sent must run, and when they may be sent.
-struct Selector {
-    partial_files: PartialFiles,
-    matcher: Matcher,
-    review: Review,
-    /// The records that were read ahead or are held.
-    ahead: VecDeque<ListRecord>,
-    outputs: Option<Outputs>,
-    is_holding: bool,
-}
-
-impl Selector {
-    /// Removes the `records` that need not run, and numbers the rest. Puts the records that were read ahead or held in
-    /// front of them.
-    fn select(&mut self, records: &mut VecDeque<ListRecord>, report: &Report) -> Result<(), Fault> {
-        self.partial_files.leave_out(records, report);
-        self.matcher
-            .assign(records, &mut self.review.observer())
-            .map_err(refusal)?;
-
-        if !self.ahead.is_empty() {
-            self.ahead.append(records);
-            *records = mem::take(&mut self.ahead);
-        }
-        Ok(())
-    }
-
-    /// Once an output may replace a later input, all records are held until the lookahead is over, so that their
-    /// outputs are claimed together.
-    fn must_hold(&self, records: &VecDeque<ListRecord>, lookahead: Lookahead) -> bool {
-        let Some(outputs) = &self.outputs else {
-            return false;
-        };
-
-        let may_replace_input = |record| outputs.may_replace_later_input(record);
-        let may_hold = lookahead == Lookahead::Allowed;
-        may_hold && (self.is_holding || records.iter().any(may_replace_input))
-    }
-
-    fn hold(&mut self, records: &mut VecDeque<ListRecord>) {
-        self.is_holding = true;
-        self.ahead = mem::take(records);
-    }
-
-    /// Stops holding records, and claims the outputs of `records`, which are about to be sent.
-    fn release(&mut self, records: &mut VecDeque<ListRecord>) -> Result<(), Fault> {
-        self.is_holding = false;
-        if let Some(outputs) = &mut self.outputs {
-            outputs.claim(records)?;
-        }
-        Ok(())
+        Ok((list, Box::new(filter), input_count))
     }
 }
 
@@ -320,30 +311,29 @@ struct Recorder {
     job: Job,
     digests: DigestFile,
     input_count: Arc<AtomicU64>,
-    sink: Option<LedgerSink>,
+    sink: LedgerSink,
 }
 
 impl Recorder {
-    /// Records the inputs that `matcher` has seen since the previous call. Of those, `records` are about to be sent.
+    /// Records the inputs that `selector` has seen since the previous call, and leaves those in `records` that are to be sent.
     fn record(
         &mut self,
         records: &mut VecDeque<ListRecord>,
-        matcher: &mut Matcher,
+        selector: &mut Selector,
         report: &Report,
     ) -> Result<(), Fault> {
-        let appended = self.digests.append(&matcher.take_new());
+        selector.save_claims(&self.job)?;
+        let appended = self.digests.append(&selector.matcher.take_new());
         appended.map_err(|error| self.job.cannot_write(&error))?;
 
-        let count = matcher.inputs();
+        let count = selector.matcher.inputs();
         let previous_count = self.input_count.swap(count, Ordering::SeqCst);
         let has_just_passed_limit = previous_count <= MAX_DIGESTS && count > MAX_DIGESTS;
         if has_just_passed_limit {
             refuse_or_warn_too_long(&self.job, report)?;
         }
 
-        if let Some(sink) = &self.sink {
-            sink.admit(records, &matcher.take_removed());
-        }
+        selector.admit(records, &self.sink);
         Ok(())
     }
 }
@@ -374,13 +364,4 @@ pub fn too_long(job: &Job) -> String {
         "job {} has more than {millions} million inputs, which is the most that a job can remember",
         job.name
     )
-}
-
-#[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
-fn refusal(Mismatch(group): Mismatch) -> Fault {
-    let text = format!(
-        "group {group} of the list differs from the same group of the job's earlier list, and with -n a list may only \
-         grow at its end; nothing has run; give the earlier list, or start a new job with another -q NAME"
-    );
-    Fault::new(Kind::Config, text)
 }

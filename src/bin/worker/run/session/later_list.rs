@@ -1,11 +1,9 @@
 //! Gives an existing job a new input list. The job's stored outcomes decide which inputs are left to run, and their
 //! tasks replace whatever the broker still has of the earlier list.
 
-use super::conclusion::Conclusion;
-use super::ending::{Stop, Verdict};
 use super::feed::Feed;
 use super::signals::Signals;
-use super::sink::LedgerSink;
+use super::without_broker::IdleJob;
 use super::{Origin, Session, carry_over, count_with_workers};
 use crate::run::client::BrokerClient;
 use crate::run::join::{DEPARTURE_TIME, is_same_work};
@@ -18,6 +16,7 @@ use wq_amqp::Connection;
 use wq_base::output::Report;
 use wq_base::{ExitCode, Fault, Kind, sleep_until};
 use wq_job::broker::{Broker, admin_config, with_connection};
+use wq_job::destination;
 use wq_job::progress::added_workers::AddedWorkers;
 use wq_job::progress::other_workers::{Others, is_in_history};
 use wq_job::record::Record;
@@ -45,8 +44,10 @@ pub struct LaterList {
     pub args: JobArgs,
     pub feed: Feed,
     /// The corrections to the job's stored outcomes, for inputs where a newer job with the same command line has a
-    /// different result.
+    /// different result, or that are outdated and run again.
     pub amendments: Vec<Entry>,
+    /// Whether the file that held the job's stdout has been emptied, and the user has decided what happens to its inputs.
+    pub has_lost_stdout: bool,
     /// The lock that keeps other processes with the same command line from choosing a job to resume. It is held until
     /// this job's record is updated, which makes this job the latest with that command line.
     pub line_lock: Option<LineLock>,
@@ -150,6 +151,14 @@ impl LaterList {
         Ok(())
     }
 
+    fn amend(&self) -> Result<(), Fault> {
+        amend(&self.job, &self.amendments)?;
+        if self.has_lost_stdout {
+            destination::forget(&self.job);
+        }
+        Ok(())
+    }
+
     fn origin(&self) -> Origin {
         Origin::Later {
             is_first_call: !self.job.record.keeps_ledger,
@@ -205,7 +214,7 @@ impl LaterList {
     fn replace_line(&mut self, has_workers: bool, signals: &Signals) -> Result<(), Fault> {
         let outdates_workers = has_workers && !is_same_work(&self.job.record, &self.line);
 
-        amend(&self.job, &self.amendments)?;
+        self.amend()?;
         let line = self.line.clone().into();
         self.job.advance(Transition::ListReplaced(line))?;
         if let Some(line_lock) = self.line_lock.take() {
@@ -243,34 +252,26 @@ impl LaterList {
         Ok((has_workers, leftovers))
     }
 
-    /// Finishes a run in which every input of the new list has already succeeded. This does not contact the broker.
-    pub fn conclude(mut self, broker: &Broker, report: &mut Report) -> anyhow::Result<ExitCode> {
-        let started = Instant::now();
+    /// Finishes a run in which no input of the new list needs a task. This does not contact the broker.
+    pub fn conclude(
+        mut self,
+        request: &RunRequest,
+        common: &Common,
+        broker: &Broker,
+        report: &mut Report,
+    ) -> anyhow::Result<ExitCode> {
         self.announce(report);
-        let is_first_call = !self.job.record.keeps_ledger;
+        let origin = self.origin();
         self.record_done_list(broker, report)?;
 
-        let sink = LedgerSink::open_without_workers(&self.job, &self.args, report)?;
-        if is_first_call {
-            sink.warn_about_overwriting();
-        }
-        self.feed.record_without_sending(&self.job, &sink);
-
-        let conclusion = Conclusion {
+        let idle = IdleJob {
             job: self.job,
             lock: self.lock,
-            broker,
-            watch: None,
-            config: None,
-            started,
-            sink,
-            errors: Vec::new(),
+            origin,
+            args: self.args,
+            feed: self.feed,
         };
-        let stop = Stop {
-            verdict: Some(Verdict::default()),
-            ..Stop::default()
-        };
-        let code = conclusion.finish(Origin::Later { is_first_call }, stop, report);
+        let code = idle.conclude(request, common, broker, report)?;
 
         if let Some(line_lock) = self.line_lock {
             line_lock.release();
@@ -280,12 +281,13 @@ impl LaterList {
 
     /// Gives the job the new command line, and a list in which every input has succeeded.
     fn record_done_list(&mut self, broker: &Broker, report: &Report) -> Result<(), Fault> {
+        self.amend()?;
+
         let job = &mut self.job;
         if job.store() != broker.store {
             self.line.host.clone_from(&job.record.host);
         }
 
-        amend(job, &self.amendments)?;
         let unlisted = begin_list(job, self.feed.inputs_before(), &Others::default(), report)?;
         self.feed.record_digests(job)?;
 

@@ -5,7 +5,9 @@
 //!   whose files it has made.
 //! - `long_form` finds the job of a whole line, and `later_list` gives it the list. `carry_over` keeps the running
 //!   commands of added workers meanwhile.
-//! - The `review` of a list warns about inputs that are repeated or wrongly skipped.
+//!   `outdated_job` stops a call if what the job has done no longer holds.
+//! - The `selector` decides which inputs of a list need a task. It asks the `review` of their files, and the `output_check`.
+//!   If none does, the call ends `without_broker`.
 //! - In a session, the `workers` run while `sending` publishes the `feed`. `sink` carries out the ledger's decisions, and
 //!   `halting` decides when `--halt` applies. The `conclusion` gathers the facts from which the `ending` chooses the
 //!   exit code. A `dry_run` only prints the commands.
@@ -20,14 +22,18 @@ mod later_list;
 pub(super) mod long_form;
 mod name_reuse;
 mod older_jobs;
+mod outdated_job;
+mod output_check;
 mod partial_files;
 pub(super) mod resume;
 mod review;
+mod selector;
 mod sending;
 mod signals;
 mod sink;
 pub(super) mod start;
 mod unfinished_inputs;
+mod without_broker;
 mod workers;
 
 use super::client::BrokerClient;
@@ -37,6 +43,7 @@ use crate::consume::{JobEnd, WorkerArgs};
 use conclusion::Conclusion;
 use ending::{Stop, Verdict};
 use feed::Feed;
+use review::Review;
 use sending::Sending;
 use signals::Signals;
 use sink::LedgerSink;
@@ -79,6 +86,21 @@ pub enum Origin {
     },
 }
 
+impl Origin {
+    fn open_joblog(
+        &self,
+        job: &Job,
+        options: &JobArgs,
+        report: &Report,
+    ) -> Result<Option<JobLog>, Fault> {
+        let mode = match self {
+            Self::New | Self::Replacement => LogMode::Overwrite,
+            Self::Later { .. } | Self::Resumed { .. } => LogMode::Continue,
+        };
+        JobLog::open(&job.record, &options.worker.command, mode, report)
+    }
+}
+
 enum QueueState {
     HasTasks,
     /// The job is finished. The value has the queue's counts if they were fetched to confirm that no task is left.
@@ -119,33 +141,20 @@ impl<'a> Session<'a> {
             wq_consumer::warn_of_few_threads(options.worker.slots(), report);
         }
 
-        let joblog = self.open_joblog(&options, &origin, report)?;
+        let joblog = origin.open_joblog(&self.job, &options, report)?;
         let digests = self.open_digests(feed.as_ref())?;
         let sink = self.open_ledger(&options, &origin, joblog, report)?;
 
         let progress = self.show_progress(&options, feed.as_ref(), report)?;
         let progress_log = self.log_progress(report)?;
         self.record_start();
-        let sending = self.start_sending(feed.zip(digests), &options, &origin, &sink, report)?;
+        let sending = self.start_sending(feed.zip(digests), &options, &sink, report)?;
         let worked = self.work(&options.worker, sending.as_ref(), &sink, report);
         drop((progress, progress_log));
 
         let (stop, errors) = self.wind_down(worked, sending, &sink, report);
         let conclusion = self.into_conclusion(&stop, errors, sink)?;
         Ok(conclusion.finish(origin, stop, report))
-    }
-
-    fn open_joblog(
-        &self,
-        options: &JobArgs,
-        origin: &Origin,
-        report: &Report,
-    ) -> Result<Option<JobLog>, Fault> {
-        let mode = match origin {
-            Origin::New | Origin::Replacement => LogMode::Overwrite,
-            Origin::Later { .. } | Origin::Resumed { .. } => LogMode::Continue,
-        };
-        JobLog::open(&self.job.record, &options.worker.command, mode, report)
     }
 
     /// Opens the file of input hashes if there is a list to send.
@@ -162,7 +171,17 @@ impl<'a> Session<'a> {
         joblog: Option<JobLog>,
         report: &Report,
     ) -> Result<LedgerSink, Fault> {
-        let sink = LedgerSink::open(&self.job, options, joblog, &self.signals.first, report)?;
+        let job = &self.job;
+        let mut sink = LedgerSink::open(job, options, joblog, &self.signals.first, report)?;
+        match origin {
+            Origin::New | Origin::Replacement => {}
+            Origin::Later { .. } => sink.expect_later_list(),
+            Origin::Resumed { .. } => {
+                let review = Review::since(job, &[job], &job.record, &options.worker.command);
+                review.begin(job);
+                sink.report_inputs_to(review);
+            }
+        }
 
         // The first `--resume COMMAND` on a job suggests that the user will repeat the line, which may overwrite its
         // output file. A new job has `keeps_ledger` only if it was started in that form.
@@ -242,7 +261,6 @@ impl<'a> Session<'a> {
         &self,
         list: Option<(Feed, DigestFile)>,
         options: &JobArgs,
-        origin: &Origin,
         sink: &LedgerSink,
         report: &Report,
     ) -> Result<Option<Sending>, Fault> {
@@ -250,13 +268,9 @@ impl<'a> Session<'a> {
             return Ok(None);
         };
 
-        let sink_of_list = match origin {
-            Origin::New | Origin::Replacement => None,
-            Origin::Later { .. } | Origin::Resumed { .. } => Some(sink.clone()),
-        };
         let review = feed.review();
         let command = &options.worker.command;
-        let parts = feed.into_parts(&self.job, command, digests, sink_of_list, report)?;
+        let parts = feed.into_parts(&self.job, command, digests, sink.clone(), report)?;
 
         Sending::start(parts, review, &self.job, sink.clone(), self.client, report).map(Some)
     }
@@ -420,7 +434,8 @@ impl<'a> Session<'a> {
 
         if let Some(sending) = sending {
             let sent = sending.finish(stop.has_halted_on_success(), report);
-            stop.has_sent_nothing = sent.published == 0;
+            let inputs = sink.totals().inputs;
+            stop.has_sent_nothing = sent.published + inputs.done + inputs.outdated == 0;
             match sent.inputs {
                 // This changes the record only in memory. `Conclusion::finish` saves it.
                 Ok(count) => self.job.record.apply(Transition::ListSent(count)),
@@ -448,6 +463,7 @@ impl<'a> Session<'a> {
 
         Ok(Conclusion {
             config: Some(admin_config(&connector, &self.job.name)?),
+            connect_late: None,
             job: self.job,
             lock: self.lock,
             broker: &self.client.broker,

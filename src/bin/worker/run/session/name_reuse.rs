@@ -9,8 +9,9 @@ use wq_base::output::Report;
 use wq_base::{Fault, Kind};
 use wq_job::broker::{Broker, admin_config, with_connection};
 use wq_job::cleanup::delete::delete_remaining_queues;
+use wq_job::outputs::remove_claims;
 use wq_job::record::Record;
-use wq_job::store::Job;
+use wq_job::store::{Job, Lock};
 use wq_options::name::Name;
 use wq_queue::control::stream::pause_state;
 use wq_queue::queues::QueueName;
@@ -72,6 +73,30 @@ pub fn free_name(
     delete_remaining_queues(&job, connector, report)?;
     job.remove(lock);
     Ok(())
+}
+
+/// Records `line` as the job `name`, with the empty queues of the finished job that it replaces. This needs no broker, and is
+/// only for a job that sends no task. Returns `None` if there is no such finished job.
+pub fn take_over_name(
+    name: &QueueName,
+    line: &Record,
+    broker: &Broker,
+) -> Result<Option<(Job, Lock)>, Fault> {
+    let Some(old) = predecessor(name, line, broker)? else {
+        return Ok(None);
+    };
+    if !old.record.has_succeeded() || old.record.queues.has_stale_tasks || old.is_running() {
+        return Ok(None);
+    }
+
+    let mut record = line.clone();
+    record.queues.is_pruned = old.record.queues.is_pruned;
+    record.queues.are_inherited = true;
+    let created = broker.store.create(name, record)?;
+    if created.is_some() {
+        remove_claims(&old);
+    }
+    Ok(created)
 }
 
 fn has_same_files(old: &Record, line: &Record) -> bool {

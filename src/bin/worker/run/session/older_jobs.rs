@@ -51,10 +51,11 @@ pub fn candidates(job: &Job) -> Vec<Job> {
 }
 
 /// Completes the older jobs that have nothing left to make after `job`. The caller must hold the lock of `job`.
+/// `connect` is called only if there is such a job.
 pub fn complete(
     job: &Job,
     files: &MadeFiles,
-    connector: &Connector,
+    connect: impl FnOnce() -> Option<Connector>,
     report: &Report,
 ) -> Result<(), Fault> {
     let made = Made::by(job, files)?;
@@ -64,9 +65,18 @@ pub fn complete(
         .iter()
         .filter_map(|old| lock_if_covered(old, &made).ok()?)
         .collect();
+
+    // A job that has ended with outdated inputs has no tasks.
+    for mut old in covered.extract_if(.., |old| old.job.record.end.is_some()) {
+        let successes = record_successes(&old.job)?;
+        record_end(&mut old.job, successes)?;
+    }
     if covered.is_empty() {
         return Ok(());
     }
+    let Some(connector) = &connect() else {
+        return Ok(());
+    };
 
     let mut finish_all = || {
         with_connection(connector, report, |connection| {
@@ -90,10 +100,13 @@ pub fn complete(
     result
 }
 
-/// Whether `old_job` is an open job of the same line and directory that has not run since the job `new` began.
+/// Whether `old_job` is an open or outdated job of the same line and directory that has not run since the job `new` began.
 fn may_stand_in_for(new: &Record, old_job: &Job) -> bool {
     let old = &old_job.record;
-    let is_open = old.end.is_none() && old.sent.is_some() && old.started_ms < new.started_ms;
+    let has_outdated_outputs = old.has_succeeded() && !old.keeps_ledger && old.successes < old.sent;
+    let is_open = (old.end.is_none() || has_outdated_outputs)
+        && old.sent.is_some()
+        && old.started_ms < new.started_ms;
 
     is_open
         && old.has_line_of(new)
@@ -176,7 +189,7 @@ impl<'a> Made<'a> {
                 let output = outputs.get(&position).copied();
 
                 let time_ms = self.inputs.get(&(input, output));
-                let has_file = if is_forced || ledger.has_outcome(position) {
+                let has_file = if is_forced || ledger.has_failed(position) {
                     is_new(time_ms)
                 } else {
                     time_ms.is_some()
@@ -231,6 +244,10 @@ fn finish(connection: &mut Connection, old: &mut Covered) -> Result<(), Fault> {
         return Err(fault);
     }
 
+    record_end(job, successes)
+}
+
+fn record_end(job: &mut Job, successes: u64) -> Result<(), Fault> {
     job.advance(Transition::Concluded(Outcome {
         end: Some(End::Succeeded),
         successes: Some(successes),

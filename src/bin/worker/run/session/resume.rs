@@ -1,5 +1,6 @@
 //! `--resume` without an input list: continues a job with the tasks that its broker still has.
 
+use super::outdated_job::Finding;
 use super::signals::Signals;
 use super::sink::LedgerSink;
 use super::{Origin, Session};
@@ -12,12 +13,13 @@ use crate::run::reporting::joblog;
 use crate::run::selection::select_job;
 use work_queue::cli::Common;
 use wq_admin::{self as admin, Selection};
+use wq_base::outdated::Resolution;
 use wq_base::output::Report;
 use wq_base::{ExitCode, Fault, Kind, counted, interrupt_handle, working_directory};
 use wq_job::broker::{Broker, admin_config, with_connection};
 use wq_job::directory::{exec_in_directory, relocate};
 use wq_job::lookup::choice::{self, Choice};
-use wq_job::next_step::{changed_list, warn_if_paused};
+use wq_job::next_step::{changed_list, check_not_outdated, warn_if_paused};
 use wq_job::progress::other_jobs;
 use wq_job::record::environment::Needs;
 use wq_job::record::place::Place;
@@ -43,8 +45,10 @@ pub fn resume(
     let broker = &client.broker;
     let leftovers = choice.leftovers;
 
+    let accepted = check_earlier_work(&choice.job, request, broker)?;
     if choice.job.record.has_succeeded() {
-        report_done(&choice.job, leftovers.unwrap_or_default(), broker, report);
+        forget_lost_stdout(&choice.job, accepted.as_ref());
+        report_done(&choice.job, leftovers.unwrap_or_default(), broker, report)?;
         return Ok(ExitCode::DONE);
     }
 
@@ -71,6 +75,10 @@ pub fn resume(
 
     let earlier_options = job.record.options.clone();
     let args = apply_options(&mut job, request, &given, report)?;
+    if accepted.is_some() {
+        job.advance(Transition::VariablesAccepted(Needs::of(&job.record.work())))?;
+        forget_lost_stdout(&job, accepted.as_ref());
+    }
 
     let signals = Signals::install()?;
     if leftovers.dead > 0 {
@@ -120,6 +128,53 @@ fn find(
     choice.job.name.hint_as_job();
     warn_about_changed_list(&choice.job, broker, report);
     Ok((client, choice))
+}
+
+/// Fails if the finished inputs of `job` are outdated. Returns the cause instead if the `request` accepts it.
+fn check_earlier_work(
+    job: &Job,
+    request: &RunRequest,
+    broker: &Broker,
+) -> Result<Option<Finding>, Fault> {
+    if job.is_running() {
+        return Ok(None);
+    }
+
+    // The variables of this shell matter only if something is left to run. Of a command with a mistake, a later step reports
+    // that mistake.
+    let mut line = job.record.clone();
+    let mut work = line.work();
+    if request.has_command() && replace_command(&mut work, &request.words).is_ok() {
+        line.set_work(work.clone());
+    }
+    if line.end.is_none() {
+        line.needs = Needs::of(&work);
+    }
+
+    let Some(finding) = Finding::of(job, &line, job.read_ledger()?.totals())? else {
+        return Ok(None);
+    };
+    finding.remember(job);
+    if finding.cause.resolve(request.on_change) == Resolution::Accept {
+        return Ok(Some(finding));
+    }
+
+    // The broker has no tasks for finished inputs.
+    let error = finding.error();
+    Err(match broker.whole_line(job) {
+        Some(line) => Fault::new(
+            error.kind,
+            format!("{error}; `--changed run` needs the job's list:"),
+        )
+        .with_commands(vec![line]),
+        None => error,
+    })
+}
+
+fn forget_lost_stdout(job: &Job, accepted: Option<&Finding>) {
+    if accepted.is_some_and(|finding| finding.has_lost_stdout) {
+        destination::forget(job);
+    }
 }
 
 /// Locks the chosen job, and returns it with its current record. Fails if another process is running it.
@@ -254,7 +309,15 @@ fn warn_about_changed_link(job: &Job, report: &Report) {
     }
 }
 
-fn report_done(job: &Job, leftovers: Leftovers, broker: &Broker, report: &Report) {
+/// Says that nothing is left to run. Fails if the job's latest list had outdated inputs.
+fn report_done(
+    job: &Job,
+    leftovers: Leftovers,
+    broker: &Broker,
+    report: &Report,
+) -> Result<(), Fault> {
+    check_not_outdated(job, broker)?;
+
     let name = &job.name;
     report.note(&format!(
         "job {name} is done{}",
@@ -269,12 +332,13 @@ fn report_done(job: &Job, leftovers: Leftovers, broker: &Broker, report: &Report
             broker.job_hint("status", name)
         ));
     }
+    Ok(())
 }
 
 /// Handles a job whose queue no longer exists: prints its stored output, and returns the error to show to the user.
 fn conclude_without_queue(job: &Job, broker: &Broker, report: &Report) -> Result<Fault, Fault> {
     let args = JobArgs::of_record(&job.record.work())?;
-    let sink = LedgerSink::open_without_workers(job, &args, report)?;
+    let sink = LedgerSink::open_without_workers(job, &args, None, report)?;
     sink.finish();
     if let Some(fault) = sink.close() {
         return Ok(fault);

@@ -149,8 +149,12 @@ impl ListSender {
             Duration::ZERO
         };
 
+        let note_report = self.report.for_thread(Verbosity::Normal);
         let at_end_of_list = || {
-            self.review.warn_about_changes();
+            self.review.note_gone_output(&note_report);
+            self.job
+                .record
+                .apply(Transition::ChangesFound(self.review.outdated().count()));
             let count = self.input_count.load(Ordering::SeqCst);
             if is_pipe {
                 sleep_until(Instant::now() + signal_delay, &self.first_signal)?;
@@ -165,7 +169,6 @@ impl ListSender {
             &mut self.report,
             at_end_of_list,
         );
-        self.review.finish(&self.job);
         if result.is_ok() {
             // Only now is it known which running tasks of the previous list are not in this list.
             carry_over::cancel(

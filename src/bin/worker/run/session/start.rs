@@ -2,9 +2,11 @@
 
 use super::dry_run::print_commands;
 use super::feed::{Content, Feed, OpenList};
-use super::name_reuse::{free_name, predecessor};
-use super::review::{Changes, Review};
+use super::name_reuse::{free_name, predecessor, take_over_name};
+use super::output_check::OutputCheck;
+use super::review::Review;
 use super::signals::Signals;
+use super::without_broker::IdleJob;
 use super::{Origin, Session};
 use crate::run::client::BrokerClient;
 use crate::run::line::plan::Plan;
@@ -26,6 +28,7 @@ use wq_job::cleanup::prune::prune;
 use wq_job::lookup::is_job;
 use wq_job::record::environment::Needs;
 use wq_job::record::source::Source;
+use wq_job::record::transition::Transition;
 use wq_job::record::{Record, is_inside_task};
 use wq_job::store::lock::LineLock;
 use wq_job::store::{Job, Lock};
@@ -66,15 +69,15 @@ pub fn start(
         return Ok(ExitCode::DONE);
     };
 
-    let review = Review::new(Changes::new(&record, &plan.args.worker.command), report);
+    let review = Review::new(&record, &plan.args.worker.command);
     let list = OpenList::open(list, request.output.keeps_order, report)?;
-    let feed = list.into_feed(Matcher::default(), review);
-
     if request.is_dry_run {
         let ledger = Ledger::new(Order::AsFinished);
-        return print_commands(&plan, feed.into_work(&ledger, report));
+        return print_commands(&plan, list, Matcher::default(), &review, &ledger, report);
     }
 
+    let outputs = OutputCheck::of_run(&plan.work, &plan.args);
+    let feed = list.into_feed(Matcher::default(), review, outputs);
     let name = request.name.clone();
     let new = NewJob {
         name: name.as_ref(),
@@ -131,6 +134,57 @@ impl NewJob<'_> {
         let joblog = request.output.joblog.as_deref();
         self.record.joblog = joblog.map(joblog::checked).transpose()?;
 
+        if self.feed.has_nothing_to_do(report)? {
+            let broker = &BrokerClient::offline(common, request.call(), report)?.broker;
+            let earlier = broker.store.jobs();
+            if let Some((job, lock)) = self.record_without_queues(broker)? {
+                prune(&earlier, &self.record, None, report);
+                return Ok(self
+                    .into_idle_job(job, lock)?
+                    .conclude(request, common, broker, report)?);
+            }
+        }
+        self.run_on_broker(request, common, report)
+    }
+
+    /// Records a job that needs no task. Returns `None` if only the broker can tell whether the job's name is free.
+    fn record_without_queues(&self, broker: &Broker) -> Result<Option<(Job, Lock)>, Fault> {
+        if let Some(name) = self.name {
+            return take_over_name(name, &self.record, broker);
+        }
+
+        let mut record = self.record.clone();
+        record.queues.is_pruned = true;
+        match self.random_names().next() {
+            Some(name) => broker.store.create(&name, record),
+            None => Ok(None),
+        }
+    }
+
+    fn into_idle_job(mut self, mut job: Job, lock: Lock) -> Result<IdleJob, Fault> {
+        if let Some(line_lock) = self.line_lock {
+            line_lock.release();
+        }
+        job.name.hint_as_job();
+
+        // This changes the record only in memory. The conclusion saves it.
+        job.record.apply(Transition::ListSent(self.feed.inputs()));
+        self.feed.record_digests(&job)?;
+        Ok(IdleJob {
+            job,
+            lock,
+            origin: Origin::New,
+            args: self.plan.args,
+            feed: self.feed,
+        })
+    }
+
+    fn run_on_broker(
+        mut self,
+        request: &RunRequest,
+        common: &Common,
+        report: &mut Report,
+    ) -> anyhow::Result<ExitCode> {
         let client = self.choose_broker(request, common, report)?;
         let broker = &client.broker;
         let origin = self.settle_name(broker, report)?;
@@ -154,7 +208,7 @@ impl NewJob<'_> {
         let session = Session::new(job, lock, &client, &signals);
         let quiet = report.for_thread(Verbosity::Quiet);
         let ((), code) = concurrently(
-            || prune(&earlier, &self.record, &connector, &quiet),
+            || prune(&earlier, &self.record, Some(&connector), &quiet),
             || session.run(self.plan.args, origin, Some(self.feed), report),
         );
         code
@@ -243,14 +297,19 @@ impl NewJob<'_> {
             return recorded.ok_or_else(|| is_taken(name, broker, connection));
         }
 
-        let program = self.plan.program();
-        let names = (0..MAX_NAMES).filter_map(|_| random_name(&program));
-        for name in names.filter(|name| !is_job(name)) {
+        for name in self.random_names() {
             if let Some(recorded) = claim_name(&name, &self.record, broker, connection)? {
                 return Ok(recorded);
             }
         }
         Err(Fault::new(Kind::Queue, "no unused name was found"))
+    }
+
+    /// Returns random names that no job has.
+    fn random_names(&self) -> impl Iterator<Item = QueueName> {
+        let program = self.plan.program();
+        let names = (0..MAX_NAMES).filter_map(move |_| random_name(&program));
+        names.filter(|name| !is_job(name))
     }
 }
 

@@ -30,6 +30,7 @@ impl CommandArgs {
             arguments: arguments.to_vec(),
             line,
             is_for_run: false,
+            has_summary: false,
             output: self.output_settings(),
             transfer: self.transfer_settings().map(Client::open).transpose()?,
             mode: match self.protocol() {
@@ -58,6 +59,7 @@ impl CommandArgs {
     pub fn output_settings(&self) -> Option<OutputSettings> {
         let mut settings = OutputSettings::new(self.output()?, &self.command);
         settings.is_forced = self.force;
+        settings.on_change = self.changed;
         settings.extra_files = self.extra_files;
         settings.works_on_copies = self.transfer;
         settings.companions = self.companions();

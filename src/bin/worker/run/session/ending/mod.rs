@@ -27,7 +27,7 @@ pub struct Stop {
     pub signal_reason: Option<&'static str>,
     /// Whether no worker could start with the job's command line.
     pub cannot_start: bool,
-    /// Whether the run had a list to send, and has published no task.
+    /// Whether the run had a list to send, and has neither published a task nor skipped an input for its output.
     pub has_sent_nothing: bool,
 }
 
@@ -134,7 +134,9 @@ impl Facts {
         let verdict = self.stop.verdict?;
         let figures = self.figures.as_ref().ok()?;
 
-        if figures.state != JobStatus::Done || self.errors.of_sink.is_some() {
+        // An outdated input has no task that the job could continue with. The next call of the line finds it again.
+        let is_settled = matches!(figures.state, JobStatus::Done | JobStatus::Outdated);
+        if !is_settled || self.errors.of_sink.is_some() {
             None
         } else if verdict.is_doubtful {
             Some(End::Failed)
@@ -156,7 +158,12 @@ impl Facts {
             return code;
         }
         if let Some(halted) = &self.stop.halted {
-            return halted.code;
+            let has_outdated = figures.is_ok_and(|figures| figures.outdated > 0);
+            return if has_outdated && halted.is_success() {
+                ExitCode::FAILURE
+            } else {
+                halted.code
+            };
         }
 
         match (self.stop.verdict, figures) {

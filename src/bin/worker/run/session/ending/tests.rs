@@ -30,6 +30,7 @@ fn figures(state: JobStatus, done: u64) -> Figures {
         left: 0,
         dead: 0,
         discarded: 0,
+        outdated: 0,
         unlisted: 0,
     }
 }

@@ -9,18 +9,17 @@ use crate::run::reporting::joblog;
 use crate::run::session::dry_run::print_commands;
 use crate::run::session::feed::Content;
 use crate::run::session::later_list::LaterList;
-use crate::run::session::review::{Changes, Fingerprints, Review};
+use crate::run::session::output_check::OutputCheck;
+use crate::run::session::review::Review;
 use std::path::PathBuf;
 use wq_admin as admin;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, interrupt_handle, private_broker};
 use wq_job::broker::with_connection;
-use wq_job::progress::other_jobs::merge;
 use wq_job::record::End;
 use wq_job::store::{Job, Lock};
 use wq_job::{destination, power_cut};
-use wq_ledger::merging::Verdicts;
-use wq_ledger::{Ledger, Totals};
+use wq_ledger::Totals;
 use wq_observer::observe::Leftovers;
 use wq_private_broker as private;
 
@@ -48,26 +47,32 @@ impl Call<'_> {
         }
 
         // Match the new list against the outcomes of all consulted jobs.
-        let list = gathered.take_or_open_list(&self, report)?;
+        let mut list = gathered.take_or_open_list(&self, report)?;
         let consulted_jobs: Vec<&Job> = consulted_indexes
             .iter()
             .map(|&index| &gathered.jobs[index])
             .collect();
-        let place_among_consulted = consulted_indexes
-            .iter()
-            .position(|&index| index == job_index)
-            .unwrap_or(0);
-        let verdicts = merge_into(&mut ledger, &consulted_jobs, place_among_consulted)?;
+        let earlier = self.earlier_work(&job, &consulted_jobs, &mut ledger, &mut list, report)?;
 
         let mut matcher = job.matcher(&ledger)?;
-        matcher.inherit(verdicts.inherited);
-        let review = self.review(&job, &consulted_jobs, report);
-        let mut feed = list.into_feed(matcher, review);
+        matcher.inherit(earlier.verdicts.inherited);
+        let review = Review::since(
+            &job,
+            &consulted_jobs,
+            &self.line,
+            &self.plan.args.worker.command,
+        );
 
         // Only a dry run has no lock.
         let Some(lock) = lock else {
-            return print_commands(&self.plan, feed.into_work(&ledger, report));
+            return print_commands(&self.plan, list, matcher, &review, &ledger, report);
         };
+
+        let mut outputs = OutputCheck::of_run(&self.plan.work, &self.plan.args);
+        if let Some(check) = &mut outputs {
+            check.outputs.restore(&job, &ledger)?;
+        }
+        let mut feed = list.into_feed(matcher, review, outputs);
 
         // Decide from the start of the list whether anything must be sent.
         let content = feed.read_ahead(&ledger, report)?;
@@ -83,7 +88,6 @@ impl Call<'_> {
         }
 
         self.check_line_and_choose_joblog(&job, step, report)?;
-        self.warn_about_changed_variables(&job, &consulted_jobs, feed.skipped(), report);
         if lost_successes > 0 && content == Content::Work {
             report.warn_always(&messages::damaged_ledger(&job, lost_successes));
         }
@@ -94,13 +98,14 @@ impl Call<'_> {
             line: self.line,
             args: self.plan.args,
             feed,
-            amendments: verdicts.entries,
+            amendments: earlier.verdicts.entries,
+            has_lost_stdout: earlier.has_lost_stdout,
             line_lock: self.line_lock,
         };
         if step == Step::Send {
             later.send(self.request, self.common, report)
         } else {
-            later.conclude(self.broker, report)
+            later.conclude(self.request, self.common, self.broker, report)
         }
     }
 
@@ -111,42 +116,6 @@ impl Call<'_> {
         }
         if let Some(line_lock) = self.line_lock.take() {
             line_lock.release();
-        }
-    }
-
-    /// Prepares the warning about skipped inputs whose files have changed.
-    fn review(&self, job: &Job, consulted: &[&Job], report: &Report) -> Review {
-        let fingerprints = Fingerprints::load_for(job, consulted);
-        let changes = Changes::since(
-            fingerprints,
-            &self.line,
-            &self.plan.args.worker.command,
-            job,
-            self.broker,
-        );
-        Review::new(changes, report)
-    }
-
-    /// Warns if the `skipped` inputs of `job` have succeeded with another value of a variable that the command names.
-    /// A variable that any of the line's `jobs` has reported is not reported again.
-    fn warn_about_changed_variables(
-        &mut self,
-        job: &Job,
-        jobs: &[&Job],
-        skipped: u64,
-        report: &Report,
-    ) {
-        let needs = &mut self.line.needs;
-        let reported = jobs.iter().flat_map(|job| &job.record.needs.reported);
-        needs.reported = reported.cloned().collect();
-        if self.name.is_some() || skipped == 0 {
-            return;
-        }
-
-        let changed = needs.changed_since(&job.record.needs);
-        if !changed.is_empty() {
-            report.warn_always(&messages::other_values(job, &changed));
-            needs.reported.extend(changed);
         }
     }
 
@@ -229,13 +198,4 @@ impl Call<'_> {
         };
         matches!(count(), Ok(Some(leftovers)) if leftovers.tasks + leftovers.dead > 0)
     }
-}
-
-/// Corrects `ledger`, which belongs to `jobs[continued]`, with the outcomes of the other `jobs`.
-fn merge_into(ledger: &mut Ledger, jobs: &[&Job], continued: usize) -> Result<Verdicts, Fault> {
-    let verdicts = merge(jobs, continued, ledger)?;
-    for entry in &verdicts.entries {
-        ledger.apply(entry);
-    }
-    Ok(verdicts)
 }

@@ -13,7 +13,7 @@ use wq_job::record::Record;
 use wq_job::record::source::Source;
 use wq_job::record::word::Word;
 use wq_job::store::{Job, Lock};
-use wq_ledger::matching::{Digest, Match, digest_of};
+use wq_ledger::matching::{Digest, Match, Success, digest_of};
 use wq_ledger::{DigestFile, Ledger, Order};
 use wq_sender::ListRecord;
 use wq_sender::joblog::has_content;
@@ -229,6 +229,7 @@ fn count_groups(job: &Job, mut sample: VecDeque<ListRecord>) -> Result<usize, Fa
     let mut count = 0;
     let assigned = matcher.assign(&mut sample, &mut |_, found| {
         count += usize::from(found != Match::New);
+        Success::Stands
     });
     Ok(if assigned.is_ok() { count } else { 0 })
 }

@@ -48,8 +48,9 @@ pub fn select(
 pub fn with_recorded_command(request: &RunRequest, record: &Record) -> RunRequest {
     let mut work = record.work();
     work.options.retain(|option| !is_internal(option));
-    // `--force` was meant for the earlier list.
-    Name::Force.remove_from(&mut work.options);
+    // These options were meant for the earlier list.
+    work.options
+        .retain(|option| !is_one_of(option, &[Name::Force, Name::Changed]));
     work.override_with(&request.given);
 
     let reading = record.source.iter().flat_map(Source::reading_options);
@@ -116,7 +117,8 @@ pub fn compare_lines(
         old.needs.require_in_environment(name)?;
     }
 
-    if old.output() != line.output() {
+    // For a finished job, the user has had to decide.
+    if old.output() != line.output() && old.end.is_none() {
         let earlier = old.output().map_or("none".to_owned(), |template| {
             format!("`{}`", escape(template.as_encoded_bytes()))
         });

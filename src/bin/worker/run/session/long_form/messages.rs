@@ -108,16 +108,6 @@ pub fn earlier_doubt(job: &Job) -> String {
     format!("job {}: {DOUBTFUL}", job.name)
 }
 
-/// Returns the warning that `job` has done the skipped inputs with other values of these `variables`.
-pub fn other_values(job: &Job, variables: &[String]) -> String {
-    format!(
-        "skipping inputs that job {} has done with another value of ${}; if the inputs must run for each value, give \
-         each value its own job with -q NAME; this warning appears only once",
-        job.name,
-        variables.join(" and $")
-    )
-}
-
 /// Returns the note that `--resume` has found no job to continue.
 pub fn new_job(name: Option<&QueueName>) -> String {
     match name {

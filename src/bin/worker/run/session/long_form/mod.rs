@@ -1,23 +1,26 @@
 //! `--resume COMMAND`: finds the job that has this command line, and runs the inputs that have not succeeded.
 //!
 //! `gather` collects the facts about the stored jobs, and `decision` chooses the action without I/O. This module starts
-//! a new job, and `continuation` continues an existing job. `messages` has the text for each decision, and `line`
-//! completes a command line that names its job. `first_word` detects a job name that was read as the command.
+//! a new job, and `continuation` continues an existing job, with the `earlier_work` that still holds. `messages` has
+//! the text for each decision, and `line` completes a command line that names its job. `first_word` detects a job name
+//! that was read as the command.
 
 mod continuation;
 mod decision;
+mod earlier_work;
 mod first_word;
 mod gather;
 mod line;
 mod messages;
 
+use super::dry_run::print_commands;
 use super::feed::Content;
-use super::review::{Changes, Review};
+use super::output_check::OutputCheck;
+use super::review::Review;
 use super::{resume, start};
 use crate::run::client::BrokerClient;
 use crate::run::line::plan::Plan;
 use crate::run::line::request::RunRequest;
-use crate::run::session::dry_run::print_commands;
 use decision::Action;
 use gather::Gathered;
 use work_queue::cli::Common;
@@ -140,17 +143,22 @@ impl Call<'_> {
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
         gathered.unlock();
-        let review = Review::new(
-            Changes::new(&self.line, &self.plan.args.worker.command),
-            report,
-        );
+        let review = Review::new(&self.line, &self.plan.args.worker.command);
         let list = gathered.take_or_open_list(&self, report)?;
-        let mut feed = list.into_feed(Matcher::default(), review);
         let ledger = Ledger::new(Order::AsFinished);
-
         if self.request.is_dry_run {
-            return print_commands(&self.plan, feed.into_work(&ledger, report));
+            return print_commands(
+                &self.plan,
+                list,
+                Matcher::default(),
+                &review,
+                &ledger,
+                report,
+            );
         }
+
+        let outputs = OutputCheck::of_run(&self.plan.work, &self.plan.args);
+        let mut feed = list.into_feed(Matcher::default(), review, outputs);
         if feed.read_ahead(&ledger, report)? == Content::Empty {
             report.note("the list is empty");
             return Ok(ExitCode::DONE);

@@ -4,12 +4,17 @@ use crate::run::line::job_args::JobArgs;
 use crate::run::reporting::failures::Failures;
 use crate::run::reporting::summary::Observed;
 use crate::run::session::older_jobs;
+use std::path::PathBuf;
+use std::time::{Duration, UNIX_EPOCH};
 use wq_base::output::{Report, Verbosity};
+use wq_files::output_file::Skip;
 use wq_job::progress::made_files::MadeFiles;
 use wq_job::progress::restarts::Restarts;
 use wq_job::store::Job;
 use wq_ledger::Totals;
-use wq_slots::sink::{Failure, TaskOutcome};
+use wq_sender::ListRecord;
+use wq_slots::sink::{Attempt, Ending, Failure, OutputRemark, TaskOutcome};
+use wq_template::OutputTemplate;
 
 pub(super) struct Attempts {
     pub failures: Failures,
@@ -21,6 +26,7 @@ pub(super) struct Attempts {
     pub made_files: Option<MadeFiles>,
     /// The maximum number of retries per input, to be mentioned in a note at the first retry. `None` if no note is due.
     pub unannounced_retries: Option<u32>,
+    output: Option<OutputTemplate>,
     report: Report,
 }
 
@@ -36,6 +42,7 @@ impl Attempts {
             restarts: open_restarts(job, options),
             made_files: watch_made_files(job, options),
             unannounced_retries: None,
+            output: options.worker.command.output(),
             report: report.for_thread(Verbosity::Verbose),
         }
     }
@@ -51,9 +58,49 @@ impl Attempts {
         outcome.failure.as_deref().is_some_and(is_repeat) && !self.report.is_verbose()
     }
 
+    /// Returns the outcome that a slot would have reported for `record`, which has this `skip`.
+    pub fn outcome_of_skipped(
+        &self,
+        record: &ListRecord,
+        skip: Skip,
+        wants_attempt: bool,
+    ) -> TaskOutcome {
+        let remark = match skip {
+            Skip::Outdated(cause) => Some(OutputRemark::Outdated(cause)),
+            _ => None,
+        };
+        let attempt = || Attempt {
+            host: self.report.host().to_owned(),
+            slot: 0,
+            started: UNIX_EPOCH.elapsed().unwrap_or_default(),
+            elapsed: Duration::ZERO,
+            exit_code: 0,
+            signal: 0,
+            body: record.body.clone(),
+            body_size: record.body.len(),
+        };
+
+        TaskOutcome {
+            position: Some(record.number),
+            ending: ending_of(skip),
+            is_up_to_date: true,
+            remark,
+            failure: None,
+            attempt: (wants_attempt || remark.is_some()).then(|| attempt().into()),
+            file: None,
+        }
+    }
+
     /// Counts a stored outcome for the summary and for `--halt`.
     pub fn on_outcome(&mut self, position: u64, outcome: &TaskOutcome) {
         self.observed.tally.count(outcome);
+        if let Some(OutputRemark::Outdated(cause)) = outcome.remark {
+            let output = self
+                .output_of(outcome)
+                .unwrap_or_else(|| "an output".into());
+            self.observed.outdated.add(cause, &output);
+        }
+
         let failure = outcome.failure.as_deref();
         let recovery = self.failures.on_outcome(position, failure);
 
@@ -68,6 +115,10 @@ impl Attempts {
         if let Some(files) = &mut self.made_files {
             files.on_outcome(position, outcome);
         }
+    }
+
+    fn output_of(&self, outcome: &TaskOutcome) -> Option<PathBuf> {
+        self.output.as_ref()?.path(outcome.whole_body()?).ok()
     }
 
     /// Handles a failed attempt after which `input` runs again.
@@ -90,6 +141,14 @@ impl Attempts {
         if let Some(restarts) = &mut self.restarts {
             restarts.on_verdict(position);
         }
+    }
+}
+
+/// Returns how an input with this `skip` ends.
+pub(super) fn ending_of(skip: Skip) -> Ending {
+    match skip {
+        Skip::Outdated(_) => Ending::Outdated,
+        _ => Ending::Done,
     }
 }
 

@@ -10,13 +10,14 @@
 //! | `attempts` | the facts for the summary |
 //! | `new_list` | the list that `--resume COMMAND` gives an existing job |
 //!
-//! Their writes wait in `full_disk` if a disk is full.
+//! Their writes wait in `full_disk` if a disk is full. Before all of them, `shared_growth` may correct an outcome.
 
 mod attempts;
 mod full_disk;
 mod new_list;
 mod printer;
 mod remote_files;
+mod shared_growth;
 mod state;
 mod stopper;
 mod store;
@@ -34,6 +35,7 @@ use crossbeam_channel::{Receiver, unbounded};
 use new_list::NewList;
 use printer::Printer;
 use remote_files::RemoteFiles;
+use shared_growth::SharedGrowth;
 use state::State;
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -42,6 +44,7 @@ use stopper::Stopper;
 use store::Store;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, WhenInterrupted, interrupt_handle, lock};
+use wq_files::output_file::Skip;
 use wq_files::transfer::InputCheck;
 use wq_job::input_check::input_check;
 use wq_job::progress::arrivals::Arrival;
@@ -63,8 +66,11 @@ use wq_slots::sink::{
 pub struct LedgerSink {
     settings: JobSettings,
     state: Arc<Mutex<State>>,
-    /// The review of this run's input list, if it has a list.
+    /// The review of the files that this run's inputs name.
     review: Arc<OnceLock<Review>>,
+    /// Whether this run gives an existing job a new list. A job's first list simply has all inputs in order.
+    has_later_list: bool,
+    shared_growth: SharedGrowth,
 }
 
 /// Returns which `--output` files the workers must report, so that the sink can check that they are visible here.
@@ -111,17 +117,20 @@ impl LedgerSink {
             settings,
             state: Arc::new(Mutex::new(state)),
             review: Arc::default(),
+            has_later_list: false,
+            shared_growth: SharedGrowth::new(job, options),
         })
     }
 
-    /// Like [`Self::open`], for a call that starts no worker and only prints stored output.
+    /// Like [`Self::open`], for a call that starts no worker and only prints stored output and records skipped inputs.
     pub fn open_without_workers(
         job: &Job,
         options: &JobArgs,
+        joblog: Option<JobLog>,
         report: &Report,
     ) -> Result<Self, Fault> {
         let (_handle, never) = interrupt_handle();
-        Self::open(job, options, None, &never, report)
+        Self::open(job, options, joblog, &never, report)
     }
 
     /// Prints the stored task outputs that need not wait for an earlier input.
@@ -131,6 +140,16 @@ impl LedgerSink {
 
     pub fn report_successes_to(&self, review: Review) {
         let _ = self.review.set(review);
+    }
+
+    /// Like [`Self::report_successes_to`], for a run without a list. The review then learns the inputs from their outcomes.
+    pub fn report_inputs_to(&mut self, review: Review) {
+        self.settings.wants_attempts = true;
+        self.report_successes_to(review);
+    }
+
+    pub fn expect_later_list(&mut self) {
+        self.has_later_list = true;
     }
 
     pub fn warn_about_overwriting(&self) {
@@ -150,6 +169,10 @@ impl LedgerSink {
     /// Records that the job's new input list continues with `records`, and removes from `records` the inputs that have
     /// succeeded or are still running. `removed` describes the finished inputs that the caller has already left out.
     pub fn admit(&self, records: &mut VecDeque<ListRecord>, removed: &Removed) {
+        if !self.has_later_list {
+            return;
+        }
+
         let state = &mut *self.state();
         let entries = state.new_list.admit(records, removed, &state.store.ledger);
 
@@ -160,6 +183,22 @@ impl LedgerSink {
             }
             state.print_due()
         });
+    }
+
+    /// Records the outcomes of the `skipped` inputs, whose outputs make a task needless.
+    pub fn settle_skipped(&self, skipped: &[(ListRecord, Skip)]) {
+        if skipped.is_empty() {
+            return;
+        }
+
+        let state = &mut *self.state();
+        state.update(|state| state.settle_skipped(skipped, self.settings.wants_attempts));
+    }
+
+    /// Returns how many inputs of this run's list are outdated because their files have changed, if the run has a list.
+    pub fn changed_inputs(&self) -> Option<u64> {
+        let review = self.review.get().filter(|_| self.has_later_list)?;
+        Some(review.outdated().count())
     }
 
     /// Returns the IDs of the carried tasks that the job's new list has no use for. Call this after the list's end.
@@ -237,8 +276,13 @@ impl LedgerSink {
     /// Returns the facts for the final summary that are not among the job's stored outcomes. Call this only once,
     /// because it marks the restarted inputs as reported, and a second call would leave them out.
     pub fn observed(&self) -> Observed {
+        let changed = self.review.get().map(Review::outdated);
         let state = self.state();
+        let mut outdated = state.attempts.observed.outdated.clone();
+        outdated.extend(changed.unwrap_or_default());
+
         Observed {
+            outdated,
             restarted: state.attempts.restarts.as_ref().and_then(Restarts::take),
             missing: state.remote_files.arrivals.missing.clone(),
             diverted_outputs: state.printer.diverted_outputs,
@@ -321,11 +365,17 @@ impl OutcomeSink for LedgerSink {
     /// Records the `outcome` of a task with its `output`, and then checks whether the job must halt or is complete. The
     /// receipt tells the worker whether it may acknowledge the task.
     fn record(&self, outcome: &TaskOutcome, output: &Output) -> Receipt {
+        let excused = self
+            .review
+            .get()
+            .and_then(|review| self.shared_growth.excuse(outcome, review));
+        let outcome = excused.as_ref().unwrap_or(outcome);
+
         // The review comes first, or a crash could leave a success with the fingerprints of an earlier success.
         if let (Some(review), Some(position)) = (self.review.get(), outcome.position)
             && outcome.ending.is_success()
         {
-            review.on_success(position);
+            review.on_success(position, outcome.whole_body());
         }
 
         let state = &mut *self.state();
@@ -370,6 +420,12 @@ impl OutcomeSink for LedgerSink {
                 state
                     .stopper
                     .fail(HaltAction::Drain, Fault::new(Kind::InputOutput, text));
+            }
+            Progress::ExtraFiles(text) => {
+                state.attempts.observed.has_extra_files = true;
+                state
+                    .stopper
+                    .stop_for_extra_files(Fault::new(Kind::Other, text));
             }
             Progress::Lines(input) => {
                 let (store, stopper) = (&mut state.store, &mut state.stopper);

@@ -37,13 +37,19 @@ impl NewList {
         removed: &Removed,
         ledger: &Ledger,
     ) -> Vec<Entry> {
+        let revoked = removed
+            .revoked
+            .iter()
+            .map(|position| Entry::Failed(*position..position + 1));
         let inherited = removed.inherited.iter();
         let inherited = inherited.map(|position| Entry::settled(*position, Ending::Done));
         let listed = Entry::listed(records.iter().map(|record| record.number));
-        let entries = inherited.chain(listed).collect();
+        let entries = revoked.chain(inherited).chain(listed).collect();
 
         let length = removed.count + records.len() as u64;
-        records.retain(|record| !ledger.has_succeeded(record.number));
+        records.retain(|record| {
+            !ledger.has_succeeded(record.number) || removed.revoked.contains(&record.number)
+        });
 
         let before = ledger.totals().inputs;
         let counts = self.counts.get_or_insert(Counts {
@@ -52,7 +58,9 @@ impl NewList {
         });
         counts.length += length;
         counts.earlier.listed += length - records.len() as u64;
-        counts.earlier.before.done += removed.inherited.len() as u64;
+        let done = &mut counts.earlier.before.done;
+        *done =
+            (*done + removed.inherited.len() as u64).saturating_sub(removed.revoked.len() as u64);
 
         records.retain(|record| self.carried.remove(&record.number).is_none());
         entries

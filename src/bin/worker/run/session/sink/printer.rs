@@ -76,7 +76,7 @@ impl Printer {
         ending: Ending,
         output: &Output,
     ) -> io::Result<Option<Output>> {
-        let is_unwanted = self.diverts_failed_output && !ending.is_success();
+        let is_unwanted = self.diverts_failed_output && ending.is_failure();
         // If `--line-buffer` has printed the first lines, the last line belongs with them.
         if !is_unwanted || output.stdout.is_empty() || self.partly_printed.contains(&position) {
             return Ok(None);
@@ -113,7 +113,7 @@ impl Printer {
     /// because nobody processes its contents as results.
     fn count_partial_output(&mut self, position: u64, ending: Ending, has_just_printed: bool) {
         let has_printed = self.partly_printed.remove(&position) || has_just_printed;
-        if has_printed && !ending.is_success() && !self.report.is_terminal() {
+        if has_printed && ending.is_failure() && !self.report.is_terminal() {
             self.partial_outputs += 1;
         }
     }
@@ -251,7 +251,7 @@ impl Printer {
         }
         self.has_printed = true;
 
-        destination::remember(&store.job, store.ledger.totals());
+        destination::remember(&store.job, &store.ledger);
         if self.warns_about_overwriting {
             destination::warn_about_overwriting(&self.report);
         }

@@ -1,7 +1,7 @@
 //! Takes an outcome through the parts of the sink, in the order that keeps a crash from losing output or a line of the
 //! job log: both are written before the ledger says that the input is finished.
 
-use super::attempts::Attempts;
+use super::attempts::{Attempts, ending_of};
 use super::new_list::NewList;
 use super::printer::Printer;
 use super::remote_files::RemoteFiles;
@@ -10,8 +10,10 @@ use super::store::Store;
 use crate::run::reporting::joblog::JobLog;
 use std::io;
 use wq_base::Fault;
+use wq_files::output_file::Skip;
 use wq_ledger::{Entry, Step, SyncFailure};
-use wq_slots::sink::{Failure, HaltAction, Notice, Output, TaskOutcome};
+use wq_sender::ListRecord;
+use wq_slots::sink::{Ending, Failure, HaltAction, Notice, Output, TaskOutcome};
 
 /// The parts of the sink. They share one lock, because an output must be printed and recorded in one step.
 pub(super) struct State {
@@ -89,6 +91,36 @@ impl State {
         Ok(())
     }
 
+    /// Records the outcomes of inputs that have no task. They print nothing, so few entries settle all of them.
+    pub fn settle_skipped(
+        &mut self,
+        skipped: &[(ListRecord, Skip)],
+        wants_attempts: bool,
+    ) -> io::Result<()> {
+        for (record, skip) in skipped {
+            let outcome = self
+                .attempts
+                .outcome_of_skipped(record, *skip, wants_attempts);
+            self.log(record.number, &outcome, 0);
+            self.attempts.on_outcome(record.number, &outcome);
+        }
+
+        for ending in [Ending::Done, Ending::Outdated] {
+            let matching = skipped
+                .iter()
+                .filter(|(_, skip)| ending_of(*skip) == ending);
+            for entry in Entry::all_settled(matching.map(|(record, _)| record.number), ending) {
+                self.store
+                    .add(&entry, &Output::default(), &self.stopper.room)?;
+            }
+        }
+
+        self.print_due()?;
+        self.printer
+            .print_due_lines(&mut self.store, &mut self.stopper);
+        Ok(())
+    }
+
     /// Returns only the stdout of `output` if its stderr has been printed before.
     fn without_known_stderr(
         &self,
@@ -109,6 +141,11 @@ impl State {
         let Some((joblog, attempt)) = self.joblog.as_ref().zip(outcome.attempt.as_ref()) else {
             return;
         };
+
+        // An outdated input that has not run is neither a success nor a failure.
+        if outcome.ending == Ending::Outdated && outcome.is_up_to_date {
+            return;
+        }
 
         let line = joblog.line(position, attempt, stdout_size);
         let file = joblog.file();

@@ -68,6 +68,17 @@ impl Stopper {
         self.halt(halt);
     }
 
+    /// Lets the running tasks finish, and starts no further task. The end of the run prints the `fault`.
+    pub fn stop_for_extra_files(&mut self, fault: Fault) {
+        if self.halt.is_none() {
+            self.report
+                .note("starting no further input, because a command has written extra files");
+        }
+
+        self.fault.get_or_insert(fault);
+        self.halt(HaltAction::Drain);
+    }
+
     /// Halts the job if the `counts` reach the threshold of `--halt` for a list of `length` inputs, unless the job is
     /// already complete.
     pub fn halt_if_due(&mut self, counts: ResultCounts, length: Option<u64>, ledger: &Ledger) {

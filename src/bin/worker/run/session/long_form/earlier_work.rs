@@ -1,0 +1,138 @@
+//! Decides which earlier successes hold for a call that continues a job: those of the job itself and of the other jobs of its
+//! line, unless they are outdated.
+
+use super::Call;
+use crate::run::session::feed::OpenList;
+use crate::run::session::outdated_job::Finding;
+use std::collections::HashSet;
+use wq_base::outdated::{Cause, Resolution};
+use wq_base::output::Report;
+use wq_base::{Fault, Kind};
+use wq_job::progress::other_jobs::merge;
+use wq_job::store::Job;
+use wq_ledger::matching::{Digest, digest_of};
+use wq_ledger::merging::Verdicts;
+use wq_ledger::{Entry, Ledger};
+use wq_options::name::Name;
+
+pub struct EarlierWork {
+    /// The corrections to the job's ledger, and the inputs that only other jobs have done.
+    pub verdicts: Verdicts,
+    pub has_lost_stdout: bool,
+}
+
+impl Call<'_> {
+    /// Corrects `ledger`, which belongs to `job`, with the outcomes of the other `consulted` jobs and with the user's decision
+    /// about outdated work. Fails if that decision is missing.
+    pub(super) fn earlier_work(
+        &self,
+        job: &Job,
+        consulted: &[&Job],
+        ledger: &mut Ledger,
+        list: &mut OpenList,
+        report: &Report,
+    ) -> Result<EarlierWork, Fault> {
+        let of_job = Finding::of(job, &self.line, ledger.totals())?;
+        let has_lost_stdout = of_job
+            .as_ref()
+            .is_some_and(|finding| finding.has_lost_stdout);
+
+        let mut entries = Vec::new();
+        if let Some(finding) = &of_job
+            && self.must_run_again(finding, job)?
+        {
+            entries = ledger.revocation(&finding.unaffected);
+            for entry in &entries {
+                ledger.apply(entry);
+            }
+        }
+
+        let mut verdicts = self.merge_others(job, consulted, ledger, list, report)?;
+        verdicts
+            .entries
+            .iter()
+            .for_each(|entry| ledger.apply(entry));
+        verdicts.entries.splice(..0, entries);
+        Ok(EarlierWork {
+            verdicts,
+            has_lost_stdout,
+        })
+    }
+
+    /// Returns what the other `consulted` jobs change for `job`. What they have done with another value of a variable is
+    /// outdated, if the start of the `list` has it.
+    fn merge_others(
+        &self,
+        job: &Job,
+        consulted: &[&Job],
+        ledger: &Ledger,
+        list: &mut OpenList,
+        report: &Report,
+    ) -> Result<Verdicts, Fault> {
+        let all = merge_for(job, consulted, ledger)?;
+
+        let changed_variable = |other: &&Job| {
+            let variable = self.line.needs.changed_since(&other.record.needs);
+            variable.filter(|_| other.path() != job.path())
+        };
+        let Some(variable) = consulted.iter().find_map(changed_variable) else {
+            return Ok(all);
+        };
+
+        let mut with_same_values = consulted.to_vec();
+        with_same_values.retain(|other| changed_variable(other).is_none());
+        let current = merge_for(job, &with_same_values, ledger)?;
+
+        let listed = list
+            .sample(report)?
+            .0
+            .iter()
+            .map(|record| digest_of(&record.body))
+            .collect();
+        let count =
+            count_successes(&all, &listed).saturating_sub(count_successes(&current, &listed));
+        let is_accepted = match count {
+            0 => Cause::Variable.resolve(self.plan.args.worker.command.changed) != Resolution::Run,
+            _ => !self.must_run_again(&Finding::new(Cause::Variable, variable, count), job)?,
+        };
+        Ok(if is_accepted { all } else { current })
+    }
+
+    /// Returns whether the inputs of `finding` run again or are accepted. Fails if the user has not decided.
+    fn must_run_again(&self, finding: &Finding, job: &Job) -> Result<bool, Fault> {
+        if !self.request.is_dry_run {
+            finding.remember(job);
+        }
+
+        let work = &self.plan.work;
+        let would_find_outputs =
+            work.has(Name::Output) && !work.has(Name::Force) && finding.cause != Cause::JobCommand;
+        match finding.cause.resolve(self.plan.args.worker.command.changed) {
+            Resolution::Undecided => Err(finding.error()),
+            Resolution::Accept => Ok(false),
+            Resolution::Run if would_find_outputs => Err(Fault::new(
+                Kind::Other,
+                "the job's inputs are outdated, but their outputs count as up to date; to make them again, add --force",
+            )),
+            Resolution::Run => Ok(true),
+        }
+    }
+}
+
+fn merge_for(job: &Job, jobs: &[&Job], ledger: &Ledger) -> Result<Verdicts, Fault> {
+    let place = jobs.iter().position(|other| other.path() == job.path());
+    merge(jobs, place.unwrap_or(0), ledger)
+}
+
+/// Counts the successes that `verdicts` bring for the job's own inputs and for the `listed` ones.
+fn count_successes(verdicts: &Verdicts, listed: &HashSet<Digest>) -> u64 {
+    let own = verdicts
+        .entries
+        .iter()
+        .filter(|entry| matches!(entry, Entry::Settled(..)));
+    let inherited = verdicts
+        .inherited
+        .iter()
+        .filter(|digest| listed.contains(*digest));
+    (own.count() + inherited.count()) as u64
+}
