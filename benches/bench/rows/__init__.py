@@ -22,12 +22,13 @@ from . import (
     ssh,
     transfer,
     until_done,
+    up_to_date,
     wait,
 )
 
 
 def all_rows(quick: bool) -> list[Row]:
-    modules = [run, age, jobs, ssh, transfer, overlap, one, bulk, consume, commands, lines]
+    modules = [run, up_to_date, age, jobs, ssh, transfer, overlap, one, bulk, consume, commands, lines]
     modules += [default_queue, application, wait, fleet, until_done, dead, history]
     rows = [row for module in modules for row in module.rows(quick)]
     baseline.add_to(rows)
