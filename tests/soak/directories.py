@@ -1,8 +1,8 @@
 """Calls of one line with `--resume`, between which files change, a link moves on, and single inputs are run by hand.
 
 Rule 12: a call with exit code 0 and no warning has skipped only what had succeeded in this directory. If all
-calls go through the link, it has also repeated nothing that had finished. A warning excuses the files that its call has
-skipped, because it comes only once.
+calls go through the link, it has also repeated nothing that had finished. A call may report outdated inputs only
+if a listed version has not finished. The following calls then have `--changed run`, until one has succeeded.
 
 Some calls end with TERM to all their processes. limits.md promises that no input then counts as done if its handler
 exits with 143, or if the run has noticed the signal in time. Otherwise an input whose handler has run may count as
@@ -77,6 +77,7 @@ class CallsInDirectories(Run):
         self.environment |= {"AMQP_URL": site.url, "XDG_STATE_HOME": str(self.folder / "state")}
         self.link, self.directory, self.versions = self.folder / "latest", None, 0
         self.excused, self.finished = set(), set()
+        self.decision = []
         self.keeps_to_link = self.random.random() < 0.5
 
     def write(self, name):
@@ -159,7 +160,7 @@ class CallsInDirectories(Run):
     def call_and_check(self, stop):
         listed = {(self.directory / name).read_text().strip() for name in self.names()}
         starts, ends, cuts = (len(self.lines(name)) for name in ("started", "finished", "cut"))
-        code, errors = self.session(["--resume"], self.names(), stop)
+        code, errors = self.session(["--resume", *self.decision], self.names(), stop)
         doubtful = self.lines("cut")[cuts:] if stop is Stop.RACING else []
         self.excused.update(doubtful)
 
@@ -171,9 +172,12 @@ class CallsInDirectories(Run):
             self.wrong(f"an input that was cut short counts as done ({stop}): {errors[-600:]}")
 
         started, succeeded = set(self.lines("started")[starts:]), set(self.lines("finished"))
-        if "whose file is new or has changed" in errors:
-            self.excused |= listed - started
-        if code == 0 and "warning:" not in errors:
+        if re.search(r"(?m)^error: \d+ inputs? (is|are) outdated", errors):
+            if code == 0 or self.decision or (self.keeps_to_link and listed <= self.finished):
+                self.wrong(f"it has wrongly reported outdated inputs, with exit code {code}: {errors[-600:]}")
+            self.decision = ["--changed", "run"]
+            self.figures.update(outdated_calls=1)
+        elif code == 0 and "warning:" not in errors:
             if skipped := listed - succeeded - self.excused:
                 self.wrong(f"these versions were skipped without a warning: {sorted(skipped)[:3]}")
             if self.keeps_to_link and (repeated := started & self.finished):
@@ -185,6 +189,7 @@ class CallsInDirectories(Run):
         self.finished -= started
         if code == 0:
             self.finished.update(self.lines("finished")[ends:])
+            self.decision = []
 
     def run(self):
         self.relink()
