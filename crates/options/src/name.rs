@@ -24,6 +24,9 @@ pub enum Name {
     File,
     Force,
     Group,
+    /// A hidden flag that gives the placeholders the meaning that they had up to format 15.
+    #[strum(serialize = "internal-format-15")]
+    InternalFormat15,
     /// A hidden option whose value is the number of input lists that each contribute one value to an input.
     InternalLists,
     /// A hidden flag that makes the worker run the command through a shell.

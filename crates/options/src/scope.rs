@@ -16,7 +16,7 @@ const SCOPES: [(Scope, &str); 9] = [
     ),
     (
         Scope::Format,
-        "stdin colsep fields replace lines json-lines output internal-shell internal-lists",
+        "stdin colsep fields replace lines json-lines output internal-shell internal-lists internal-format-15",
     ),
     (Scope::Hosts, "sshlogin sshloginfile"),
     (

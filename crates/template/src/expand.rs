@@ -3,7 +3,7 @@
 
 use crate::line::{Line, quoted_value};
 use crate::parse::{Segment, Syntax};
-use crate::path::WHOLE;
+use crate::path::Modifier;
 use crate::values::{Input, Values, columns};
 use std::ffi::{CString, OsString};
 use wq_base::terms::Term;
@@ -126,8 +126,8 @@ impl Arguments {
         let mut inputs = Vec::new();
         for segment in leading.into_iter().filter(|segment| segment.is_body()) {
             let whole = match segment {
-                Segment::Body(_) => values.of(&Segment::Body(WHOLE)),
-                Segment::Column(column, _) => values.of(&Segment::Column(*column, WHOLE)),
+                Segment::Body(_) => values.of(&Segment::Body(Modifier::Whole)),
+                Segment::Column(column, _) => values.of(&Segment::Column(*column, Modifier::Whole)),
                 _ => values.of(segment),
             };
             let pairs = values

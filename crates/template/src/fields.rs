@@ -1,6 +1,7 @@
 //! Looks up the named placeholders of `--fields` in a JSON body.
 
-use crate::path::{WHOLE, split_modifier};
+use crate::parse::Rules;
+use crate::path::{Modifier, split_modifier};
 use serde::Deserializer as _;
 use serde::de::{MapAccess, SeqAccess, Visitor};
 use serde_json::Deserializer;
@@ -95,9 +96,14 @@ impl<'a> Fields<'a> {
 
     /// Returns the value of the JSON field that `placeholder` names, with any path modifier applied. `word` is the
     /// position of the placeholder's word in the command, if it has one.
-    pub(crate) fn value(&self, placeholder: &str, word: Option<usize>) -> Result<Vec<u8>, String> {
+    pub(crate) fn value(
+        &self,
+        placeholder: &str,
+        word: Option<usize>,
+        rules: Rules,
+    ) -> Result<Vec<u8>, String> {
         let (name, modifier) = match self.member(placeholder)? {
-            Some(_) => (placeholder, WHOLE),
+            Some(_) => (placeholder, Modifier::Whole),
             None => split_modifier(placeholder),
         };
         let json = self.find("", name, word)?.get();
@@ -110,7 +116,7 @@ impl<'a> Fields<'a> {
             _ => json.to_owned(),
         };
 
-        Ok(modifier(text.as_bytes()).to_vec())
+        Ok(modifier.apply(text.as_bytes(), rules).to_vec())
     }
 
     /// Looks up a field by a dotted `path`, such as `a.b`. A key that itself contains the dots takes precedence over

@@ -1,6 +1,6 @@
 //! Hints for arguments that look like placeholders but are plain text.
 
-use crate::parse::{Segment, Syntax, braced, column_number};
+use crate::parse::{Syntax, braced, column_number};
 use crate::path::split_modifier;
 use std::ffi::OsString;
 use std::path::Path;
@@ -11,18 +11,13 @@ const SLOT_HINT: &str = "`{%}` is not replaced by the slot number; read $WORKER_
 const QUOTING_HINT: &str = "an unclosed `{` is passed as it is; quote a field name that contains \
     spaces, as in '{File name}'";
 
-const LOST_BRACE_HINT: &str = "in a command with named fields, `}}` is one literal brace, so the JSON text loses a \
-    brace; double every literal brace, as in {{\"a\":{{\"b\":{n}}}}}, or build the JSON with jq";
-
-const JSON_AS_FIELD_HINT: &str = "in a command with named fields, a JSON object in single braces is taken for a field's \
-    name; double every literal brace, as in {{\"seed\":1}}, or build the JSON with jq";
-
 const LOG_DIR_HINT: &str = "--log-dir takes no placeholders, so all logs go to a directory with \
     exactly that name; to find a task's log by its body, use `worker logs TEXT`";
 
 /// Returns hints on what to type instead of text that is passed literally, such as `{%}`, `{1}` without `--colsep`,
 /// or an unquoted field name.
 pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec<String> {
+    let syntax = syntax.base();
     let candidates = || {
         arguments
             .iter()
@@ -74,35 +69,8 @@ pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec
     if *syntax == Syntax::Fields && arguments.iter().any(has_unclosed_field) {
         hints.push(QUOTING_HINT.to_owned());
     }
-    if *syntax == Syntax::Fields {
-        hints.extend(arguments.iter().find_map(json_hint).map(str::to_owned));
-    }
 
     hints
-}
-
-/// Returns a hint if `argument` has a JSON text that the syntax of `--fields` does not pass on whole.
-fn json_hint(argument: &OsString) -> Option<&'static str> {
-    let bytes = argument.as_encoded_bytes();
-    if !Syntax::Fields.has_placeholder(bytes) {
-        return None;
-    }
-
-    let mut literal = Vec::new();
-    for segment in Syntax::Fields.parse(bytes) {
-        match segment {
-            Segment::Field(name) if name.contains('"') && name.contains(':') => {
-                return Some(JSON_AS_FIELD_HINT);
-            }
-            Segment::Text(text) => literal.extend(text),
-            _ => {}
-        }
-    }
-
-    let count = |brace| memchr::memchr_iter(brace, &literal).count();
-    let text = argument.to_string_lossy();
-    let loses_brace = text.contains(':') && text.contains("}}") && count(b'{') > count(b'}');
-    loses_brace.then_some(LOST_BRACE_HINT)
 }
 
 /// Returns a warning if `directory`, the value of `--log-dir`, seems to contain a placeholder.

@@ -8,6 +8,7 @@
 //! `unfilled` catch command lines that would not do what the user means, with the help of `quoting`. `surprises` catches
 //! inputs that the command would misread.
 
+mod braces;
 mod display;
 mod expand;
 mod fields;

@@ -93,7 +93,7 @@ impl OutputTemplate {
 
         if self.is_written_by(OsStr::from_bytes(&self.text)) {
             let text = "--output cannot have `{out}`, which belongs in COMMAND";
-            return Some(match self.syntax {
+            return Some(match self.syntax.base() {
                 Syntax::Fields => format!("{text}; a column named `out` needs another name"),
                 _ => text.to_owned(),
             });
@@ -154,7 +154,7 @@ impl OutputTemplate {
 
     /// Whether an input consists of several values.
     pub fn has_columns(&self) -> bool {
-        match self.syntax {
+        match self.syntax.base() {
             Syntax::Lists { count: 2.., .. } | Syntax::Fields => true,
             _ => self.syntax.column_separator().is_some(),
         }
@@ -182,11 +182,11 @@ impl OutputTemplate {
 
     /// Whether the command's `placeholder` stands for the whole value of which `needed` is a part.
     fn passes(&self, placeholder: &Segment, needed: &Segment) -> bool {
-        let is_whole = |modifier: &Modifier| modifier(b"a/b.c") == b"a/b.c";
+        let is_whole = |modifier: &Modifier| *modifier == Modifier::Whole;
         match (placeholder, needed) {
             (Segment::Body(modifier), Segment::Body(_)) => is_whole(modifier),
             (Segment::Body(modifier), _) => {
-                is_whole(modifier) && matches!(self.syntax, Syntax::Lists { .. })
+                is_whole(modifier) && matches!(self.syntax.base(), Syntax::Lists { .. })
             }
             (Segment::Column(column, modifier), Segment::Column(other, _)) => {
                 column == other && is_whole(modifier)
@@ -272,7 +272,7 @@ mod tests {
         assert_eq!(path("{.}/", "a.zip").unwrap().as_os_str(), "a");
         for (text, body) in [
             ("new/{}", ""),
-            ("new/{/}", "a/"),
+            ("new/{/}", "/"),
             ("new/{}/", ""),
             ("{}", "a/.."),
             ("{//}", "a"),

@@ -1,6 +1,7 @@
 //! Splits an argument into literal text and placeholders.
 
-use crate::path::{Modifier, WHOLE, split_modifier};
+use crate::braces::Braces;
+use crate::path::{Modifier, split_modifier};
 
 /// Which placeholders are recognised in a command's arguments.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,7 +12,7 @@ pub enum Syntax {
     Standard,
     /// `--colsep`: the standard placeholders and `{1}`, `{2}` and so on.
     Columns { separator: String },
-    /// `--fields`: the standard placeholders and `{name}`. Doubled braces are literal.
+    /// `--fields`: the standard placeholders and `{name}`. The module `braces` says which braces are literal.
     Fields,
     /// `-I`: this non-empty string is the only placeholder.
     Custom(String),
@@ -27,6 +28,17 @@ pub enum Syntax {
     },
     /// `--output`: `{out}` is recognised in addition to the placeholders of `OutputTemplate::syntax`.
     WithOutput(Box<OutputTemplate>),
+    /// Another syntax under [`Rules::Format15`], for a stored job.
+    OfFormat15(Box<Self>),
+}
+
+/// The rules that give a command its meaning.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rules {
+    Current,
+    /// The rules of the jobs stored up to format 15: `{/}` of `dir/` is empty, and with `--fields`, `}}` is always one
+    /// brace.
+    Format15,
 }
 
 /// A piece of a command's argument: literal text or a placeholder.
@@ -70,9 +82,21 @@ impl Segment {
 }
 
 impl Syntax {
-    /// Returns the syntax as it would be without `--output`.
-    pub(crate) fn without_output(&self) -> &Self {
-        self.output().map_or(self, |template| &template.syntax)
+    /// Returns the syntax as it would be without `--output`, and under the current rules.
+    pub(crate) fn base(&self) -> &Self {
+        match self {
+            Self::WithOutput(template) => template.syntax.base(),
+            Self::OfFormat15(syntax) => syntax,
+            _ => self,
+        }
+    }
+
+    pub(crate) fn rules(&self) -> Rules {
+        match self {
+            Self::WithOutput(template) => template.syntax.rules(),
+            Self::OfFormat15(_) => Rules::Format15,
+            _ => Rules::Current,
+        }
     }
 
     /// Returns the template of `--output`, if that option is given.
@@ -90,7 +114,7 @@ impl Syntax {
 
     /// Returns the value of `-I`, if that option is given.
     pub(super) fn custom(&self) -> Option<&str> {
-        match self.without_output() {
+        match self.base() {
             Self::Custom(text) => Some(text),
             Self::Lists { custom, .. } => custom.as_deref(),
             _ => None,
@@ -98,7 +122,7 @@ impl Syntax {
     }
 
     pub(super) fn column_separator(&self) -> Option<&str> {
-        match self.without_output() {
+        match self.base() {
             Self::Columns { separator } => Some(separator),
             Self::Lists { separator, .. } => separator.as_deref(),
             _ => None,
@@ -106,11 +130,15 @@ impl Syntax {
     }
 
     pub(super) fn parse(&self, argument: &[u8]) -> Vec<Segment> {
+        let mut braces = Braces::new(self, argument);
+
         let mut segments = Vec::new();
         let mut at = 0;
         while at < argument.len() {
             let (before, rest) = argument.split_at(at);
-            if let Some((placeholder, length)) = self.placeholder(before, rest) {
+            if !braces.starts_json(rest)
+                && let Some((placeholder, length)) = self.placeholder(before, rest)
+            {
                 segments.push(placeholder);
                 at += length;
                 continue;
@@ -120,10 +148,7 @@ impl Syntax {
                 Some(Segment::Text(text)) => text.push(rest[0]),
                 _ => segments.push(Segment::Text(vec![rest[0]])),
             }
-
-            let is_escape = *self.without_output() == Self::Fields
-                && (rest.starts_with(b"{{") || rest.starts_with(b"}}"));
-            at += if is_escape { 2 } else { 1 };
+            at += braces.literal_length(rest);
         }
         segments
     }
@@ -152,7 +177,7 @@ impl Syntax {
     /// Returns the placeholder at the start of `rest`, and its length in bytes. `before` is the text that precedes
     /// `rest`.
     fn placeholder(&self, before: &[u8], rest: &[u8]) -> Option<(Segment, usize)> {
-        if *self == Self::Literal {
+        if *self.base() == Self::Literal {
             return None;
         }
 
@@ -164,11 +189,11 @@ impl Syntax {
             if !rest.starts_with(text.as_bytes()) {
                 return None;
             }
-            return Some((Segment::Body(WHOLE), text.len()));
+            return Some((Segment::Body(Modifier::Whole), text.len()));
         }
 
         let content = braced(rest)?;
-        let segment = self.interpret(content)?;
+        let segment = self.base().interpret(content)?;
         // After a `$`, the braces are a shell parameter such as `${1}`, `${#}` or `${HOME}`, and not a placeholder.
         if before.ends_with(b"$") && !matches!(segment, Segment::Body(_)) {
             return None;

@@ -1,7 +1,7 @@
 //! Finds the columns or fields of an input that a command gets.
 
 use crate::parse::{OutputTemplate, Segment};
-use crate::path::{WHOLE, split_modifier};
+use crate::path::{Modifier, split_modifier};
 use crate::values::Values;
 use std::ffi::OsStr;
 
@@ -30,7 +30,7 @@ impl OutputTemplate {
 fn behind(segment: &Segment, values: &Values<'_>) -> Vec<Vec<u8>> {
     let whole = match segment {
         Segment::Body(_) => return all_of(values),
-        Segment::Column(number, _) => Segment::Column(*number, WHOLE),
+        Segment::Column(number, _) => Segment::Column(*number, Modifier::Whole),
         Segment::Field(name) => Segment::Field(split_modifier(name).0.to_owned()),
         _ => return Vec::new(),
     };

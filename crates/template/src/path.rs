@@ -1,18 +1,42 @@
-//! The path modifiers of placeholders, which behave as in GNU parallel.
+//! The path modifiers of placeholders.
 
-/// A function that selects a part of a path, such as the file name for `{/}`.
-pub(crate) type Modifier = for<'a> fn(&'a [u8]) -> &'a [u8];
+use crate::parse::Rules;
 
-pub(crate) const WHOLE: Modifier = |path| path;
+/// Selects a part of a path, such as the file name for `{/}`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Modifier {
+    Whole,
+    Directory,
+    Name,
+    NameWithoutExtension,
+    WithoutExtension,
+}
 
 /// The path modifiers, by the suffix that selects them in a placeholder. A longer suffix comes first, so that it takes
 /// precedence.
 const MODIFIERS: [(&str, Modifier); 4] = [
-    ("//", directory),
-    ("/.", |path| without_extension(file_name(path))),
-    ("/", file_name),
-    (".", without_extension),
+    ("//", Modifier::Directory),
+    ("/.", Modifier::NameWithoutExtension),
+    ("/", Modifier::Name),
+    (".", Modifier::WithoutExtension),
 ];
+
+impl Modifier {
+    pub(crate) fn apply(self, path: &[u8], rules: Rules) -> &[u8] {
+        let name = || match rules {
+            Rules::Current => file_name(trim_trailing_slashes(path)),
+            Rules::Format15 => file_name(path),
+        };
+
+        match self {
+            Self::Whole => path,
+            Self::Directory => directory(path),
+            Self::Name => name(),
+            Self::NameWithoutExtension => without_extension(name()),
+            Self::WithoutExtension => without_extension(path),
+        }
+    }
+}
 
 /// Splits the text between a placeholder's braces into a name and a path modifier, such as the `/` of `{1/}`.
 pub(crate) fn split_modifier(text: &str) -> (&str, Modifier) {
@@ -20,7 +44,7 @@ pub(crate) fn split_modifier(text: &str) -> (&str, Modifier) {
     MODIFIERS
         .into_iter()
         .find_map(split)
-        .unwrap_or((text, WHOLE))
+        .unwrap_or((text, Modifier::Whole))
 }
 
 pub(crate) fn file_name(path: &[u8]) -> &[u8] {

@@ -10,7 +10,7 @@ impl TagTemplate {
     /// Builds the template for the prefix that `--tag` prints before each output line, for a command with this
     /// placeholder `syntax`.
     pub fn new(tag: &Tag, syntax: &Syntax) -> Self {
-        let syntax = syntax.without_output();
+        let syntax = syntax.base();
         Self(match tag {
             Tag::Template(text) => Some(custom_template(text, syntax)),
             Tag::Input => input_template(syntax),

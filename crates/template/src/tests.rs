@@ -29,8 +29,6 @@ fn parts_of_paths_are_those_of_gnu_parallel() {
         ("a/b.tar.gz", "a/b.tar|b.tar.gz|a|b.tar"),
         (".bashrc", "|.bashrc|.|"),
         ("dir/.bashrc", "dir/|.bashrc|dir|"),
-        ("dir.x/", "dir.x/||.|"),
-        ("a/b//", "a/b//||a|"),
         ("a//b.c", "a//b|b.c|a|b"),
         ("noext", "noext|noext|.|noext"),
         ("/abs.x", "/abs|abs.x|/|abs"),
@@ -45,6 +43,48 @@ fn parts_of_paths_are_those_of_gnu_parallel() {
             parts
         );
     }
+}
+
+#[test]
+fn a_directory_has_its_name_despite_a_final_slash() {
+    let stored = Syntax::OfFormat15(Syntax::Standard.into());
+    for (path, parts, stored_parts) in [
+        ("data/x/", "x|data|x", "|data|"),
+        ("dir.x/", "dir.x|.|dir", "|.|"),
+        ("a/b//", "b|a|b", "|a|"),
+    ] {
+        let word = "{/}|{//}|{/.}";
+        assert_eq!(filled(word, path, &Syntax::Standard).unwrap(), parts);
+        assert_eq!(filled(word, path, &stored).unwrap(), stored_parts);
+    }
+
+    let row = r#"{"dir": "data/x/"}"#;
+    assert_eq!(filled("{dir/}", row, &Syntax::Fields).unwrap(), "x");
+}
+
+#[test]
+fn json_and_nested_parameters_keep_their_braces_beside_named_fields() {
+    let row = r#"{"n": 1}"#;
+    for (word, whole) in [
+        (r#"{"a":{"b":"{n}"}}"#, r#"{"a":{"b":"1"}}"#),
+        (r#"{"a":{"b":{n}}}"#, r#"{"a":{"b":1}}"#),
+        (r#"{"a":{n},"b":{"seed":2}}"#, r#"{"a":1,"b":{"seed":2}}"#),
+        (r#"{{"a":{{"b":{n}}}}}"#, r#"{"a":{"b":1}}"#),
+        (r#"{"a":{"b":{n}}}}}"#, r#"{"a":{"b":1}}"#),
+        ("${A:-${B}} {n}", "${A:-${B}} 1"),
+        (
+            "awk '{{print}}' ${A:-${B}} {n}",
+            "awk '{print}' ${A:-${B}} 1",
+        ),
+    ] {
+        assert_eq!(filled(word, row, &Syntax::Fields).unwrap(), whole);
+    }
+
+    let stored = Syntax::OfFormat15(Syntax::Fields.into());
+    assert_eq!(
+        filled("${A:-${B}} {n}", row, &stored).unwrap(),
+        "${A:-${B} 1"
+    );
 }
 
 #[test]

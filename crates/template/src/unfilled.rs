@@ -111,7 +111,7 @@ impl Suspects {
         let line = words.join(" ".as_ref());
         let line = line.as_encoded_bytes();
 
-        let is_appended = last == "{}" && !syntax.without_output().has_task_placeholder(line);
+        let is_appended = last == "{}" && !syntax.base().has_task_placeholder(line);
         if !is_appended || syntax.custom().is_some() || is_format_string(line) {
             return Self::default();
         }

@@ -1,8 +1,8 @@
 //! The values that a task gives to placeholders.
 
 use crate::fields::Fields;
-use crate::parse::{OutputTemplate, Segment, Syntax};
-use crate::path::file_name;
+use crate::parse::{OutputTemplate, Rules, Segment, Syntax};
+use crate::path::{Modifier, file_name};
 use memchr::memmem;
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -32,6 +32,7 @@ pub struct Input<'a> {
 pub(super) struct Values<'a> {
     input: Input<'a>,
     syntax: &'a Syntax,
+    rules: Rules,
     output: Option<&'a OutputTemplate>,
     /// The temporary path that replaces `{out}` when the command runs. If it is `None`, as in a command that is only
     /// shown, `{out}` is the output's final name.
@@ -44,7 +45,8 @@ pub(super) struct Values<'a> {
 impl<'a> Values<'a> {
     pub(crate) fn new(input: Input<'a>, syntax: &'a Syntax) -> Result<Self, String> {
         let output = syntax.output();
-        let syntax = syntax.without_output();
+        let rules = syntax.rules();
+        let syntax = syntax.base();
 
         let items = match *syntax {
             Syntax::Lists { count, .. } if count > 1 => {
@@ -59,6 +61,7 @@ impl<'a> Values<'a> {
         Ok(Self {
             input,
             syntax,
+            rules,
             output,
             staged: None,
             items,
@@ -87,30 +90,35 @@ impl<'a> Values<'a> {
                 return self.all_columns(*modifier);
             }
             Segment::Text(text) => text.clone(),
-            Segment::Body(modifier) => modifier(self.input.body).to_vec(),
+            Segment::Body(modifier) => self.part(self.input.body, *modifier),
             Segment::Column(number, modifier) => {
                 let column = self.columns().nth(number - 1);
-                modifier(column.ok_or_else(|| format!("the task has no column {number}"))?).to_vec()
+                let column = column.ok_or_else(|| format!("the task has no column {number}"))?;
+                self.part(column, *modifier)
             }
             Segment::Field(name) => {
                 let fields = self.fields.get_or_init(|| Fields::parse(self.input.body));
-                fields.as_ref()?.value(name, word)?
+                fields.as_ref()?.value(name, word, self.rules)?
             }
             Segment::Number => self.input.number.ok_or(NO_NUMBER)?.to_string().into_bytes(),
             Segment::Slot => (self.input.slot + 1).to_string().into_bytes(),
-            Segment::Out(modifier) => modifier(&self.out_path()?).to_vec(),
+            Segment::Out(modifier) => self.part(&self.out_path()?, *modifier),
         };
 
         Ok(vec![value])
     }
 
-    fn all_columns(&self, modifier: impl Fn(&[u8]) -> &[u8]) -> Result<Vec<Vec<u8>>, String> {
+    fn part(&self, path: &[u8], modifier: Modifier) -> Vec<u8> {
+        modifier.apply(path, self.rules).to_vec()
+    }
+
+    fn all_columns(&self, modifier: Modifier) -> Result<Vec<Vec<u8>>, String> {
         if self.columns().nth(MAX_COLUMNS).is_some() {
             return Err(format!("the task has more than {MAX_COLUMNS} columns"));
         }
         Ok(self
             .columns()
-            .map(|column| modifier(column).to_vec())
+            .map(|column| self.part(column, modifier))
             .collect())
     }
 

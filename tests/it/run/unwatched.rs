@@ -174,20 +174,17 @@ fn csv_values_keep_their_outer_spaces_only_in_quotes() {
 }
 
 #[test]
-fn json_in_a_command_with_named_fields_gets_a_hint() {
+fn json_in_a_command_with_named_fields_arrives_whole() {
     let user = User::new();
     user.write("list", "{\"n\": 1}\n");
-    for (json, printed, hint) in [
-        (r#"{"a":{"b":"{n}"}}"#, r#"{"a":{"b":"1"}"#, "loses a brace"),
-        (r#"{"a":{n},"b":{"c":2}}"#, "", "taken for a field's name"),
-        (r#"{{"a":{{"b":{n}}}}}"#, r#"{"a":{"b":1}}"#, ""),
-        ("{a:{b:{n}}}", "{a:{b:1}", "loses a brace"),
-        (r#"{"a":{n}}"#, r#"{"a":1}"#, ""),
+    for (json, printed) in [
+        (r#"{"a":{"b":"{n}"}}"#, r#"{"a":{"b":"1"}}"#),
+        (r#"{"a":{n},"b":{"c":2}}"#, r#"{"a":1,"b":{"c":2}}"#),
+        (r#"{{"a":{{"b":{n}}}}}"#, r#"{"a":{"b":1}}"#),
+        ("{a:{b:{n}}}", "{a:{b:1}}"),
     ] {
         let ended = user.worker(&format!("run --fields --file list printf %s {json}"));
-        assert_eq!(ended.stdout.trim_end(), printed, "{ended}");
-        assert_eq!(ended.stderr.contains("brace"), !hint.is_empty(), "{ended}");
-        ended.says(hint);
+        assert_eq!(ended.expect(0).stdout.trim_end(), printed, "{ended}");
     }
 }
 

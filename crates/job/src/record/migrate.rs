@@ -7,19 +7,27 @@
 //! | up to 7 | 0.4.0 | A job that has succeeded keeps no outcomes. |
 //! | up to 9 | 0.6.0 | A record has neither `places` nor `successes`. |
 //! | 12 to 15 | 0.9.0 to 1.2.0 | The options have a word that makes older releases refuse the job. |
-//! | up to 15 | 1.2.0 | A job retries by default. |
+//! | up to 15 | 1.2.0 | A job retries by default. `{/}` of `dir/` is empty, and with `--fields`, `}}` is always one brace. |
 
 use super::Record;
 use super::place::Place;
 use super::word::Word;
 use serde::{Deserialize as _, Deserializer};
 use wq_ledger::Totals;
+use wq_options::GivenOption;
+use wq_options::name::Name;
 
 /// The number of the format that this release writes. Each format adds to the one before.
 pub(super) const FORMAT: u32 = 16;
 
 /// The first format whose jobs do not always retry by default.
 const FORMAT_WITHOUT_RETRIES: u32 = 16;
+
+/// The first format whose placeholders have the current meaning.
+const FORMAT_OF_PLACEHOLDERS: u32 = 16;
+
+/// The ends of the placeholders whose meaning has changed with that format.
+const CHANGED_PLACEHOLDERS: [&str; 3] = ["/}", "/.}", "}}"];
 
 /// The word in the options of formats 12 to 15.
 const REFUSAL_WORD: &str = "--stdin=this-job-needs-worker-0.9.0";
@@ -35,6 +43,23 @@ pub(super) fn read_options<'de, D: Deserializer<'de>>(
 impl Record {
     pub(super) fn keeps_retries(&self) -> bool {
         self.format_number < FORMAT_WITHOUT_RETRIES
+    }
+
+    /// Returns the job's options, with the flag that keeps the meaning of its placeholders if they need that.
+    pub(super) fn migrated_options(&self) -> Vec<GivenOption> {
+        let mut options: Vec<_> = self.options.iter().map(Word::to_option).collect();
+        if self.format_number >= FORMAT_OF_PLACEHOLDERS || Name::InternalFormat15.is_in(&options) {
+            return options;
+        }
+
+        let has_changed = |word: &Word| {
+            let text = word.to_os_string().to_string_lossy().into_owned();
+            CHANGED_PLACEHOLDERS.iter().any(|end| text.contains(end))
+        };
+        if self.command.iter().chain(&self.options).any(has_changed) {
+            options.push(Name::InternalFormat15.flag());
+        }
+        options
     }
 
     /// Returns the job's working directory. Without a stored place, its links are resolved at each call.

@@ -210,7 +210,7 @@ impl Record {
     pub fn work(&self) -> Work {
         Work {
             command: self.command.iter().map(Word::to_os_string).collect(),
-            options: self.options.iter().map(Word::to_option).collect(),
+            options: self.migrated_options(),
             keeps_retries: self.keeps_retries(),
         }
     }
@@ -272,6 +272,7 @@ impl Record {
         // Leave out the flag that says whether the command runs in a shell. It can differ between identical command
         // lines, because it depends on which files and exported functions exist at the time.
         Name::InternalShell.remove_from(&mut options);
+        Name::InternalFormat15.remove_from(&mut options);
         options.retain(|option| !Name::InternalLists.matches(option) || option.value() != "1");
 
         options

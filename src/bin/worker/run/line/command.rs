@@ -84,8 +84,13 @@ pub fn replace_command(work: &mut Work, words: &[OsString]) -> Result<JobArgs, S
     let lists = Name::InternalLists.value(&work.options);
     let lists = lists.and_then(|count| count.to_str()?.parse().ok());
 
+    let of_old_command = [
+        Name::InternalShell,
+        Name::InternalLists,
+        Name::InternalFormat15,
+    ];
     work.options
-        .retain(|option| !is_one_of(option, &[Name::InternalShell, Name::InternalLists]));
+        .retain(|option| !is_one_of(option, &of_old_command));
     work.command = words.to_vec();
     work.keeps_retries = false;
 

@@ -151,7 +151,7 @@ fn work_of(request: &RunRequest, command: &[OsString]) -> Result<Work, String> {
     let format = within(&request.given, &[Scope::Format]);
     let has_standard_placeholders = format
         .iter()
-        .all(|option| is_one_of(option, &[Name::Stdin, Name::Output]));
+        .all(|option| is_one_of(option, &[Name::Stdin, Name::Output, Name::InternalFormat15]));
     if has(Name::Csv) && has_standard_placeholders {
         work.options.push(Name::Fields.flag());
     }

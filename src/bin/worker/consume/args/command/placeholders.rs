@@ -51,7 +51,7 @@ impl CommandArgs {
 
     /// Whether `{}` stands for the whole row of `--colsep`, so that the command gets all columns as one word.
     pub fn has_whole_row(&self) -> bool {
-        matches!(self.input_syntax(), Syntax::Columns { .. })
+        matches!(self.syntax_of_options(), Syntax::Columns { .. })
     }
 
     /// Returns the parsed template of `--output`, if that option is given.
@@ -86,6 +86,14 @@ impl CommandArgs {
     /// Returns the syntax of the placeholders that are filled from the task. That leaves out only `{out}`, the
     /// placeholder for the output file.
     pub fn input_syntax(&self) -> Syntax {
+        if self.has_format_15 {
+            Syntax::OfFormat15(self.syntax_of_options().into())
+        } else {
+            self.syntax_of_options()
+        }
+    }
+
+    fn syntax_of_options(&self) -> Syntax {
         if self.protocol().is_some() {
             Syntax::Literal
         } else if self.fields {

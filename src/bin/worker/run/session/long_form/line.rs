@@ -47,7 +47,8 @@ pub fn select(
 /// that the request does not give itself.
 pub fn with_recorded_command(request: &RunRequest, record: &Record) -> RunRequest {
     let mut work = record.work();
-    work.options.retain(|option| !is_internal(option));
+    work.options
+        .retain(|option| !is_internal(option) || Name::InternalFormat15.matches(option));
     // These options were meant for the earlier list.
     work.options
         .retain(|option| !is_one_of(option, &[Name::Force, Name::Changed]));
