@@ -13,6 +13,7 @@ from . import (
     dead,
     default_queue,
     fleet,
+    groups,
     history,
     jobs,
     lines,
@@ -28,7 +29,7 @@ from . import (
 
 
 def all_rows(quick: bool) -> list[Row]:
-    modules = [run, up_to_date, age, jobs, ssh, transfer, overlap, one, bulk, consume, commands, lines]
+    modules = [run, groups, up_to_date, age, jobs, ssh, transfer, overlap, one, bulk, consume, commands, lines]
     modules += [default_queue, application, wait, fleet, until_done, dead, history]
     rows = [row for module in modules for row in module.rows(quick)]
     baseline.add_to(rows)

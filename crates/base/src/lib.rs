@@ -14,7 +14,7 @@
 //! - [`inherited`]: corrects the signals and the umask that the caller has passed on.
 //! - [`helper`]: runs this executable in another role.
 //! - [`job_control`]: handles Ctrl+Z, and knows whether Ctrl+C reaches this process.
-//! - [`list`], [`outcome`] and [`outdated`]: the terms that senders, workers and a job's ledger share.
+//! - [`list`], [`group`], [`outcome`] and [`outdated`]: the terms that senders, workers and a job's ledger share.
 //! - [`number_map`]: a compact map from numbers to small values.
 
 mod body_line;
@@ -25,6 +25,7 @@ pub mod disk;
 mod endpoint;
 mod fault;
 mod file;
+pub mod group;
 pub mod helper;
 pub mod inherited;
 mod init;

@@ -11,6 +11,7 @@
 //!
 //! - [`matching`] finds the positions of a list's inputs by their `digests`, and `turns` orders their outputs.
 //! - [`merging`] adds what the other jobs of the same line have done.
+//! - [`members`] recognizes the single inputs of a job whose positions are groups of arguments.
 //! - [`mod@format`] encodes the entries, and reads them up to a torn one.
 //! - `journal` is the file, which has a `reserve` for a full disk, and `syncer` writes it to disk in the background,
 //!   after the `results`. Its `checkpoint` says which successes can be trusted after a power cut or a failed sync.
@@ -22,6 +23,7 @@ pub mod format;
 mod journal;
 mod legacy;
 pub mod matching;
+pub mod members;
 pub mod merging;
 mod reserve;
 mod results;

@@ -27,6 +27,8 @@ pub enum Name {
     /// A hidden flag that gives the placeholders the meaning that they had up to format 15.
     #[strum(serialize = "internal-format-15")]
     InternalFormat15,
+    /// A hidden flag that says that the tasks are groups, whose inputs become separate arguments.
+    InternalGroups,
     /// A hidden option whose value is the number of input lists that each contribute one value to an input.
     InternalLists,
     /// A hidden flag that makes the worker run the command through a shell.
@@ -60,6 +62,7 @@ pub enum Name {
     Trc,
     Url,
     Workdir,
+    Xargs,
 }
 
 impl Name {

@@ -16,7 +16,8 @@ const SCOPES: [(Scope, &str); 9] = [
     ),
     (
         Scope::Format,
-        "stdin colsep fields replace lines json-lines output internal-shell internal-lists internal-format-15",
+        "stdin xargs colsep fields replace lines json-lines output internal-shell internal-lists internal-groups \
+         internal-format-15",
     ),
     (Scope::Hosts, "sshlogin sshloginfile"),
     (

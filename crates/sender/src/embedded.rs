@@ -22,6 +22,9 @@ use wq_queue::task::{TaskOptions, headers, trace_headers};
 /// The maximum number of waiting tasks when the list is a pipe. An endless pipe would otherwise fill the broker's disk.
 const MAX_BACKLOG: u32 = 1_000_000;
 
+/// Like [`MAX_BACKLOG`], for groups of arguments, each of which may have 128 KiB.
+const MAX_BACKLOG_OF_GROUPS: u32 = 10_000;
+
 /// The maximum number of unconfirmed tasks.
 const WINDOW: NonZeroU32 = NonZeroU32::new(1000).unwrap();
 
@@ -42,6 +45,8 @@ pub struct List {
     positions: Positions,
     /// The value of the header that says how the job's command gets an input.
     passing: &'static str,
+    /// If the filter joins the inputs into groups, the maximum number of inputs in a group.
+    argument_group: Option<NonZeroU32>,
     input: TaskList,
     /// The totals, such as bytes and skipped lines, of the input that [`Self::read`] has already consumed.
     read_ahead: Chunk,
@@ -63,6 +68,7 @@ impl List {
                 None => Positions::Announced,
             },
             passing: headers::ON_STDIN,
+            argument_group: None,
             config,
             input,
             read_ahead: Chunk::default(),
@@ -108,6 +114,11 @@ impl List {
     /// than on stdin. Workers that are added to the job later read this header.
     pub fn pass_as_arguments(&mut self) {
         self.passing = headers::AS_ARGUMENT;
+    }
+
+    /// Marks the tasks as groups of at most `size` inputs, which the filter of [`Self::send`] must form.
+    pub fn pass_as_groups(&mut self, size: NonZeroU32) {
+        self.argument_group = Some(size);
     }
 
     /// Whether the list comes from a pipe or a terminal, and so may never end.
@@ -182,10 +193,10 @@ impl List {
 
     fn send_config(&self, queue: WorkQueue) -> SendConfig {
         // A list of unknown size, such as a pipe, may be endless, so limit the number of waiting tasks.
-        let max_backlog = if self.may_stall() {
-            NonZeroU32::new(MAX_BACKLOG)
-        } else {
-            None
+        let max_backlog = match (self.may_stall(), self.argument_group) {
+            (false, _) => None,
+            (true, None) => NonZeroU32::new(MAX_BACKLOG),
+            (true, Some(_)) => NonZeroU32::new(MAX_BACKLOG_OF_GROUPS),
         };
 
         SendConfig {
@@ -220,7 +231,7 @@ impl List {
             run: Some(self.passing),
             headers: trace_headers(&[], |name| std::env::var(name).ok()),
             has_key: true,
-            group: self.config.group,
+            group: self.config.group.or(self.argument_group),
             ..TaskOptions::default()
         }
     }

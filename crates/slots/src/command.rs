@@ -20,6 +20,7 @@ use wq_base::command_text::{Destination, Part};
 use wq_base::{Fault, Kind};
 use wq_files::output_file::OutputSettings;
 use wq_files::transfer::Client;
+use wq_queue::task::Task;
 use wq_template::{
     Arguments, Input, Invocation, Line, Surprises, Suspects, Syntax, Tag, TagTemplate, Unfilled,
     log_dir_hint,
@@ -202,12 +203,45 @@ impl TaskCommand {
         is_unasked && !self.has_body_in_arguments()
     }
 
+    /// Whether the command would get `task` in one argument, although it is a group of several inputs.
+    pub(super) fn misreads_group(&self, task: &Task) -> bool {
+        !self.takes_groups() && self.has_body_in_arguments() && task.items().len() > 1
+    }
+
+    fn takes_groups(&self) -> bool {
+        matches!(
+            self.mode,
+            Mode::OneShot {
+                takes_groups: true,
+                ..
+            }
+        )
+    }
+
+    /// Returns the values that fill the placeholders for `task` in `slot`: one input, or those of a group.
+    pub(super) fn inputs<'a>(&self, slot: usize, task: &'a Task) -> Vec<Input<'a>> {
+        let bodies = if self.takes_groups() {
+            task.items()
+        } else {
+            vec![task.item()]
+        };
+        let number = task.number();
+        bodies
+            .into_iter()
+            .map(|body| Input { body, number, slot })
+            .collect()
+    }
+
     /// Returns the program's name and arguments for a task, or the reason why a placeholder cannot be filled. `{out}`
     /// is replaced by `staged`, the temporary path of the output file, or by its final path if `staged` is `None`.
-    pub fn words(&self, input: Input<'_>, staged: Option<&Path>) -> Result<Vec<CString>, String> {
+    pub fn words(
+        &self,
+        inputs: &[Input<'_>],
+        staged: Option<&Path>,
+    ) -> Result<Vec<CString>, String> {
         let staged = staged.map(|path| path.as_os_str().as_bytes());
         let mut words = self.prefix.clone();
-        words.extend(self.arguments.expand(input, staged)?);
+        words.extend(self.arguments.expand(inputs, staged)?);
         Ok(words)
     }
 
@@ -249,23 +283,24 @@ impl TaskCommand {
         self.arguments.split_quoted_csv(body)
     }
 
-    pub(super) fn surprise(&self, job: &DeliveredTask) -> Option<&'static str> {
+    pub(super) fn surprise(&self, input: Input<'_>) -> Option<&'static str> {
         let is_program = |name: &[u8]| find_program(OsStr::from_bytes(name)).is_ok();
-        self.surprises
-            .as_ref()?
-            .warning(input(0, Some(job)), is_program)
+        self.surprises.as_ref()?.warning(input, is_program)
     }
 
     pub(super) fn terminator_warning(&self, body: &[u8]) -> Option<&'static str> {
         self.arguments.terminator_warning(body)
     }
 
-    /// Returns the inputs of `job` that the command may take for options. Only `worker run` looks for them.
-    pub(super) fn inputs_like_options(&self, job: &DeliveredTask) -> Vec<Vec<u8>> {
+    /// Returns those of the `inputs` that the command may take for options. Only `worker run` looks for them.
+    pub(super) fn inputs_like_options(&self, inputs: &[Input<'_>]) -> Vec<Vec<u8>> {
         if !self.is_for_run {
             return Vec::new();
         }
-        self.arguments.inputs_like_options(input(0, Some(job)))
+        inputs
+            .iter()
+            .flat_map(|input| self.arguments.inputs_like_options(*input))
+            .collect()
     }
 
     /// Returns text in the command that looks like a placeholder, such as `{1}`, but is passed literally. Such text is
@@ -279,16 +314,17 @@ impl TaskCommand {
         self.suspects_beside_input.unfilled(body)
     }
 
-    /// Starts the command in `slot`, and returns its process ID. An error without an OS error code means that a
+    /// Starts the command for `inputs` in `slot`, and returns its process ID. An error without an OS error code means that a
     /// placeholder cannot be filled from the task.
     pub(super) fn spawn(
         &self,
         slot: usize,
         job: Option<&DeliveredTask>,
+        inputs: &[Input<'_>],
         paths: Paths<'_>,
         stdio: Stdio<'_>,
     ) -> io::Result<Pid> {
-        let words = self.words(input(slot, job), paths.staged);
+        let words = self.words(inputs, paths.staged);
         let mut words = words.map_err(io::Error::other)?;
 
         let mut replacements = match &self.guards {
@@ -324,6 +360,10 @@ impl TaskCommand {
 
         let unusable = |hint| Err(self.unusable_program(error, hint));
         match errno {
+            Errno::TOOBIG if self.takes_groups() => {
+                let text = "the argument list is too long for the system, even with one input";
+                Ok(ExitStatus::Impossible(text.to_owned()))
+            }
             Errno::TOOBIG if !self.is_persistent() => {
                 let hint = "the argument list is too long for the system: the body has";
                 let size = job.task.body.len();
@@ -358,15 +398,5 @@ impl TaskCommand {
         let name = Part::Program.describe(name, 1, Destination::Stored);
         let text = format!("cannot run {name}: {error}{hint}");
         CannotRun::Missing(Fault::new(Kind::Config, text))
-    }
-}
-
-/// Returns the values that fill the command's placeholders for the task `job` in `slot`. `job` is `None` for a
-/// persistent command, which is started once for many tasks.
-pub(super) fn input(slot: usize, job: Option<&DeliveredTask>) -> Input<'_> {
-    Input {
-        body: job.map_or(&[], |job| job.task.item()),
-        number: job.and_then(|job| job.task.number()),
-        slot,
     }
 }

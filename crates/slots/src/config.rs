@@ -40,6 +40,8 @@ pub enum Mode {
         syntax: Syntax,
         /// Whether the task's body is written to stdin even if the arguments already contain it.
         force_stdin: bool,
+        /// Whether the inputs of a group become separate arguments.
+        takes_groups: bool,
     },
     /// One process per slot, which reads requests and writes replies.
     Persistent(Protocol),

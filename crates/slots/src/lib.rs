@@ -11,6 +11,7 @@
 //!
 //! [`sink`] is the interface through which workers hand their outcomes to `worker run`.
 
+mod argument_limit;
 mod command;
 mod config;
 mod delivered_task;
@@ -35,6 +36,7 @@ mod slot;
 mod transfer;
 mod travelling;
 
+pub use argument_limit::room_for_arguments;
 pub use command::TaskCommand;
 pub use config::{CommandConfig, EnvironmentConfig, Mode, Protocol, TimeLimits};
 pub use delivered_task::{DeliveredTask, FilesId};

@@ -14,8 +14,9 @@ use crate::{
 use crossbeam_channel::Receiver;
 use memchr::memmem;
 use rustix::event::PollFlags;
-use rustix::process::test_kill_process_group;
+use rustix::process::{Pid, test_kill_process_group};
 use std::ffi::OsStr;
+use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::sync::Arc;
@@ -24,7 +25,7 @@ use std::time::{Duration, Instant};
 use wq_base::terms::Term;
 use wq_base::{Fault, Kind};
 use wq_queue::task::Task;
-use wq_template::Unfilled;
+use wq_template::{Input, Unfilled};
 
 /// How long after the start of a command its output is first read. The delay lets a short command finish without being
 /// slowed down: an early read would take about 40 µs of CPU time from it (a whole `cat` needs 1 ms), and a shorter
@@ -63,6 +64,9 @@ const FILE_AS_OPTION: &str = "the command would take this file for an option; wr
 
 const INPUT_AS_OPTION: &str = "a placeholder's value begins with a dash, so the command may take it for an option; for a \
     file name, write `./{}`, or `-- {}` if the command accepts that";
+
+const GROUP_AS_ARGUMENT: &str = "the task is a group of several inputs, which a placeholder would pass as one argument; for \
+    separate arguments, give the worker -X; to read the group on stdin, leave out the placeholder";
 
 const NEEDS_FIELDS: &str = "is a placeholder only with --fields, so the command gets it as it is; add that option, or \
     `-I {}` if the braces are meant literally";
@@ -117,14 +121,20 @@ fn check_output_and_report(slot: &Slot, task: Arc<Task>) {
 fn warn_about_input(slot: &Slot, job: &DeliveredTask) {
     let command = slot.command();
 
-    if command.splits_quoted_csv(job.task.item()) {
-        slot.warn_once(QUOTED_CSV.as_str());
+    if command.misreads_group(&job.task) {
+        return;
     }
-    if let Some(warning) = command.terminator_warning(job.task.item()) {
-        slot.warn_always_once(warning);
-    }
-    if let Some(warning) = command.surprise(job) {
-        slot.warn_always_once(warning);
+
+    for input in slot.inputs(job) {
+        if command.splits_quoted_csv(input.body) {
+            slot.warn_once(QUOTED_CSV.as_str());
+        }
+        if let Some(warning) = command.terminator_warning(input.body) {
+            slot.warn_always_once(warning);
+        }
+        if let Some(warning) = command.surprise(input) {
+            slot.warn_always_once(warning);
+        }
     }
 
     // A command without its task in the arguments is judged later, by whether it has read stdin.
@@ -144,6 +154,12 @@ fn attempt(
     buffer: &mut [u8],
     read_delay: Duration,
 ) -> Option<Result<RunOutput, CannotRun>> {
+    if slot.command().misreads_group(&job.task) {
+        return Some(Ok(
+            ExitStatus::Impossible(GROUP_AS_ARGUMENT.to_owned()).into()
+        ));
+    }
+
     if let Some(client) = slot.command().transfer() {
         return transfer::attempt(slot, client, job, |paths| {
             run(slot, job, paths, buffer, read_delay)
@@ -166,7 +182,7 @@ fn attempt(
     })
 }
 
-/// Starts the command for the task `job`, writes the body to its stdin, collects its output and reaps it.
+/// Runs the command for the task `job`, and judges how it has ended.
 fn run(
     slot: &Slot,
     job: &DeliveredTask,
@@ -175,7 +191,8 @@ fn run(
     read_delay: Duration,
 ) -> Result<RunOutput, CannotRun> {
     let command = slot.command();
-    let like_options = command.inputs_like_options(job);
+    let inputs = slot.inputs(job);
+    let like_options = command.inputs_like_options(&inputs);
     if like_options
         .iter()
         .any(|input| is_file_with_dash(input, paths))
@@ -186,47 +203,30 @@ fn run(
         slot.warn_once(INPUT_AS_OPTION);
     }
 
-    let body = &job.task.body[..];
     let mut capture = slot.capture(job);
     if command.transfer().is_some() {
         capture.collect_complaints();
     }
 
-    // The worker retains the pipe's read end, so that it can count afterwards how much of the body was left unread.
-    let stdin = if command.reads_body() && !body.is_empty() {
-        Stdin::RetainedPipe
-    } else {
-        Stdin::File(command.dev_null())
+    let mut process = Process {
+        slot,
+        job,
+        paths,
+        buffer,
+        capture: &mut capture,
+        read_delay,
     };
-    let mut child = match slot.spawn(job, paths, stdin, capture.inherited_stdout()) {
-        Ok(child) => child,
+    let end = match process.run_in_parts(&inputs) {
+        Ok(end) => end,
         Err(error) => return command.spawn_failure(job, &error).map(RunOutput::from),
     };
-    let started = Instant::now();
 
-    let (written, mut deadline) =
-        exchange_until_exit(slot, &mut child, body, buffer, &mut capture, read_delay);
-    let unread = child.unread_input();
-
-    // A command that traps TERM may exit with 0 just before the same signal reaches the worker. A brief wait keeps such
-    // an exit from counting as a success.
-    slot.allow_stop_signal_to_arrive(&child, started.elapsed());
-    let group = child.pid();
-    let timed_out = deadline.timed_out();
-    if command.is_shell_line() {
-        remaining::await_processes(slot, group, || {
-            read_or_pause(&mut child, buffer, &mut capture);
-            deadline.enforce(slot.control());
-        });
-    }
-
-    let status = child.reap(slot.control());
-    read_late_output(slot, child, buffer, &mut capture);
-    let mut run = capture.finish(timed_out.unwrap_or(status));
+    let mut run = capture.finish(end.status);
     if command.is_shell_line() {
         guards::explain(&mut run.outcome);
     }
-    run.has_left_processes = command.transfer().is_some() && test_kill_process_group(group).is_ok();
+    run.has_left_processes =
+        command.transfer().is_some() && test_kill_process_group(end.pid).is_ok();
 
     // Treat the exit codes of `--ok-exit` as success, unless the command's terminal has been closed. In that case the
     // exit code may only mean that the command could not write its output.
@@ -234,13 +234,98 @@ fn run(
         run.outcome.status = ExitStatus::Exit(0);
     }
 
-    let has_read_stdin = unread < written;
+    let has_read_stdin = end.unread < end.written;
     if has_read_stdin {
         slot.record_stdin_read();
-    } else if written > 0 {
+    } else if end.written > 0 {
         check_unread_task(slot, job, &mut run)?;
     }
     Ok(run)
+}
+
+/// What the process of an attempt needs.
+struct Process<'a, 'capture> {
+    slot: &'a Slot,
+    job: &'a DeliveredTask,
+    paths: Paths<'a>,
+    buffer: &'a mut [u8],
+    capture: &'a mut Capture<'capture>,
+    read_delay: Duration,
+}
+
+struct ProcessEnd {
+    pid: Pid,
+    status: ExitStatus,
+    /// How many bytes were written to stdin, and how many of those the process has not read.
+    written: u64,
+    unread: u64,
+}
+
+impl Process<'_, '_> {
+    /// Runs the command for `inputs`. If this system finds a group too long, runs its halves in turn until one fails, because
+    /// the group's sender cannot know the limit and the environment here.
+    fn run_in_parts(&mut self, inputs: &[Input<'_>]) -> io::Result<ProcessEnd> {
+        match self.run(inputs) {
+            Err(error)
+                if error.kind() == io::ErrorKind::ArgumentListTooLong && inputs.len() > 1 => {}
+            end => return end,
+        }
+
+        let (first, second) = inputs.split_at(inputs.len() / 2);
+        let end = self.run_in_parts(first)?;
+        if end.status != ExitStatus::Exit(0) && !self.slot.command().is_ok_exit(&end.status) {
+            return Ok(end);
+        }
+        self.run_in_parts(second)
+    }
+
+    /// Starts the command for `inputs`, writes the task's body to its stdin, collects its output and reaps it.
+    fn run(&mut self, inputs: &[Input<'_>]) -> io::Result<ProcessEnd> {
+        let Self {
+            slot,
+            job,
+            paths,
+            read_delay,
+            ..
+        } = *self;
+        let (buffer, capture) = (&mut *self.buffer, &mut *self.capture);
+        let command = slot.command();
+        let body = &job.task.body[..];
+
+        // The worker retains the pipe's read end, so that it can count afterwards how much of the body was left unread.
+        let stdin = if command.reads_body() && !body.is_empty() {
+            Stdin::RetainedPipe
+        } else {
+            Stdin::File(command.dev_null())
+        };
+        let mut child = slot.spawn(job, inputs, paths, stdin, capture.inherited_stdout())?;
+        let started = Instant::now();
+
+        let (written, mut deadline) =
+            exchange_until_exit(slot, &mut child, body, buffer, capture, read_delay);
+        let unread = child.unread_input();
+
+        // A command that traps TERM may exit with 0 just before the same signal reaches the worker. A brief wait keeps such
+        // an exit from counting as a success.
+        slot.allow_stop_signal_to_arrive(&child, started.elapsed());
+        let pid = child.pid();
+        let timed_out = deadline.timed_out();
+        if command.is_shell_line() {
+            remaining::await_processes(slot, pid, || {
+                read_or_pause(&mut child, buffer, capture);
+                deadline.enforce(slot.control());
+            });
+        }
+
+        let status = child.reap(slot.control());
+        read_late_output(slot, child, buffer, capture);
+        Ok(ProcessEnd {
+            pid,
+            status: timed_out.unwrap_or(status),
+            written,
+            unread,
+        })
+    }
 }
 
 /// Whether `input` begins with a dash, and names a file in the command's directory. Any other such input may be meant

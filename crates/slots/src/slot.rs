@@ -19,6 +19,7 @@ use std::{io, thread};
 use wq_base::lock;
 use wq_files::output_file::Warning;
 use wq_queue::task::Task;
+use wq_template::Input;
 
 /// A message to a slot's thread.
 pub(super) enum SlotRequest {
@@ -182,7 +183,7 @@ impl Slot {
 
         Capture::new(
             plan,
-            self.index,
+            plan.tag().map(|template| template.fill(&self.inputs(job))),
             job,
             log,
             self.outbox(),
@@ -206,12 +207,14 @@ impl Slot {
     pub(crate) fn spawn(
         &self,
         job: &DeliveredTask,
+        inputs: &[Input<'_>],
         paths: Paths<'_>,
         stdin: Stdin<'_>,
         inherited: Option<OutputStream>,
     ) -> io::Result<Child> {
         let mut child = Child::start(&self.control, stdin, inherited, |stdio| {
-            self.command().spawn(self.index, Some(job), paths, stdio)
+            self.command()
+                .spawn(self.index, Some(job), inputs, paths, stdio)
         })?;
 
         if self.shared.witness.is_some() {
@@ -223,10 +226,20 @@ impl Slot {
     /// Starts the persistent command. It serves many tasks, so its arguments and environment describe no particular
     /// task.
     pub(crate) fn spawn_persistent(&self) -> io::Result<Child> {
+        let no_input = Input {
+            body: &[],
+            number: None,
+            slot: self.index,
+        };
         Child::start(&self.control, Stdin::Pipe, None, |stdio| {
             self.command()
-                .spawn(self.index, None, Paths::default(), stdio)
+                .spawn(self.index, None, &[no_input], Paths::default(), stdio)
         })
+    }
+
+    /// Returns the inputs that the command gets for `job`.
+    pub(crate) fn inputs<'a>(&self, job: &'a DeliveredTask) -> Vec<Input<'a>> {
+        self.command().inputs(self.index, &job.task)
     }
 
     /// Reports that the slot can take a task.

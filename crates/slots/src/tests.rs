@@ -22,6 +22,7 @@ pub(super) fn command_config(command: &[&str], syntax: Syntax) -> CommandConfig 
         mode: Mode::OneShot {
             syntax,
             force_stdin: false,
+            takes_groups: false,
         },
         allows_body_as_code: false,
         ok_exit: Vec::new(),

@@ -34,6 +34,11 @@ impl Host {
         self.name == ":"
     }
 
+    /// Returns the host's slots if its `--concurrency` is `concurrency`.
+    pub fn slots_with(&self, concurrency: u16) -> usize {
+        usize::from(self.slots) + usize::from(self.shares) * usize::from(concurrency)
+    }
+
     /// Returns advice if this host's name looks like a mistyped slot count or port, such as `8` or `node1:2222`. The
     /// advice is shown only if ssh cannot reach the host, because the name may be a valid ssh alias.
     pub(super) fn advice(&self) -> Option<&'static str> {

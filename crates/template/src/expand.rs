@@ -1,6 +1,7 @@
 //! Fills the placeholders of a command's arguments. A value that was filled in is never split into words or searched
 //! for placeholders.
 
+use crate::group::{ARGUMENT_OVERHEAD, NO_INPUT};
 use crate::line::{Line, quoted_value};
 use crate::parse::{Segment, Syntax};
 use crate::path::Modifier;
@@ -12,10 +13,8 @@ use wq_base::{line, quoted};
 const HAS_NUL: &str = "the body contains a NUL byte, so it cannot replace {} in an argument";
 
 const SEVERAL_LINES: Term = Term(
-    "a task has several lines, but a placeholder takes them as one value, so the command may miss some lines; for the \
-     groups of `new_task -n`, let the command read the lines from stdin, for example with xargs",
-    "an input has several lines, but a placeholder takes them as one value, so the command may miss some lines; for the \
-     groups of -n, leave the placeholder out and read stdin, for example with xargs",
+    "a task has several lines, but a placeholder takes them as one value, so the command may miss some lines",
+    "an input has several lines, but a placeholder takes them as one value, so the command may miss some lines",
 );
 const FINAL_NEWLINE: Term = Term(
     "a task ends with a newline, which a placeholder passes on as part of the value; `new_task --file` sends lines \
@@ -57,11 +56,16 @@ impl Arguments {
         self.has_segment(Segment::is_body)
     }
 
-    /// Returns the command's arguments with the placeholders filled from `input`, or the reason why a placeholder
-    /// cannot be filled. `{out}` becomes `staged`, the temporary path of the `--output` file, or that file's final path
+    /// Returns the command's arguments with the placeholders filled, or the reason why a placeholder cannot be filled.
+    /// A word with a placeholder for the input is repeated for each of the `inputs`.
+    /// `{out}` becomes `staged`, the temporary path of the `--output` file, or that file's final path
     /// if `staged` is `None`.
-    pub fn expand(&self, input: Input<'_>, staged: Option<&[u8]>) -> Result<Vec<CString>, String> {
-        let values = Values::new(input, &self.syntax)?.with_staged(staged);
+    pub fn expand(
+        &self,
+        inputs: &[Input<'_>],
+        staged: Option<&[u8]>,
+    ) -> Result<Vec<CString>, String> {
+        let values = self.values(inputs, staged)?;
         let arguments = match &self.form {
             Form::Words(words) => fill(words, &values, |_, value| value)?,
             Form::Line(line) => line.arguments(&values)?,
@@ -72,8 +76,8 @@ impl Arguments {
     }
 
     /// Returns the arguments or the shell line for a task, as a user would type them.
-    pub fn display(&self, input: Input<'_>) -> Result<Vec<u8>, String> {
-        let values = Values::new(input, &self.syntax)?;
+    pub fn display(&self, inputs: &[Input<'_>]) -> Result<Vec<u8>, String> {
+        let values = self.values(inputs, None)?;
         let quote = |segment: &Segment, value: Vec<u8>| match segment {
             Segment::Text(_) => quoted(&value).into_bytes(),
             _ => quoted_value(&value).into_bytes(),
@@ -93,17 +97,35 @@ impl Arguments {
 
     /// Returns the arguments for a task joined into one line, with control characters escaped in the placeholders'
     /// values.
-    pub(super) fn as_text(&self, input: Input<'_>) -> Result<String, String> {
+    pub(super) fn as_text(&self, inputs: &[Input<'_>]) -> Result<String, String> {
         let Form::Words(words) = &self.form else {
-            return Ok(line(&self.display(input)?));
+            return Ok(line(&self.display(inputs)?));
         };
 
         let escape = |segment: &Segment, value: Vec<u8>| match segment {
             Segment::Text(_) => value,
             _ => line(&value).into_bytes(),
         };
-        let words = fill(words, &Values::new(input, &self.syntax)?, escape)?;
+        let words = fill(words, &self.values(inputs, None)?, escape)?;
         Ok(String::from_utf8_lossy(&words.join(&b' ')).into_owned())
+    }
+
+    /// Returns how much of the system's room for arguments `input` takes as one of a group.
+    pub fn size_in_group(&self, input: Input<'_>) -> Result<usize, String> {
+        let values = Values::new(input, &self.syntax)?;
+        let words = match &self.form {
+            Form::Words(words) => words,
+            Form::Line(line) => return line.size_in_group(&values),
+        };
+
+        let mut arguments = Vec::new();
+        for word in words.iter().filter(|word| is_repeated(word)) {
+            fill_word(word, None, &values, &|_, value| value, &mut arguments)?;
+        }
+        Ok(arguments
+            .iter()
+            .map(|argument| argument.len() + ARGUMENT_OVERHEAD)
+            .sum())
     }
 
     /// Returns the inputs that the command could mistake for options: a placeholder's value begins with a dash, and
@@ -166,6 +188,16 @@ impl Arguments {
         }
     }
 
+    fn values<'a>(
+        &'a self,
+        inputs: &[Input<'a>],
+        staged: Option<&'a [u8]>,
+    ) -> Result<Vec<Values<'a>>, String> {
+        let of_input =
+            |input: &Input<'a>| Ok(Values::new(*input, &self.syntax)?.with_staged(staged));
+        inputs.iter().map(of_input).collect()
+    }
+
     fn has_segment(&self, test: impl Fn(&Segment) -> bool) -> bool {
         match &self.form {
             Form::Words(words) => words.iter().flatten().any(test),
@@ -174,28 +206,49 @@ impl Arguments {
     }
 }
 
-/// Builds the arguments by filling the placeholders in `words` from `values`. All text and all values pass through
-/// `render`. If a placeholder has several values, each further value starts a new argument.
+/// Whether `word` stands once for each input of a group.
+fn is_repeated(word: &[Segment]) -> bool {
+    word.iter().any(Segment::is_body)
+}
+
+/// Builds the arguments by filling the placeholders in `words`. `group` has the values of each input. All text and all
+/// values pass through `render`.
 fn fill(
     words: &[Vec<Segment>],
-    values: &Values<'_>,
+    group: &[Values<'_>],
     render: impl Fn(&Segment, Vec<u8>) -> Vec<u8>,
 ) -> Result<Vec<Vec<u8>>, String> {
+    let first = group.get(..1).ok_or(NO_INPUT)?;
+
     let mut arguments = Vec::new();
     // The program is the command's first word.
     for (position, word) in (2..).zip(words) {
-        let mut argument = Vec::new();
-        for segment in word {
-            let filled = values.of_word(segment, Some(position))?;
-            for (index, value) in filled.into_iter().enumerate() {
-                if index > 0 {
-                    arguments.push(std::mem::take(&mut argument));
-                }
-                argument.extend(render(segment, value));
-            }
+        for values in if is_repeated(word) { group } else { first } {
+            fill_word(word, Some(position), values, &render, &mut arguments)?;
         }
-        arguments.push(argument);
+    }
+    Ok(arguments)
+}
+
+/// Adds `word` to `arguments`, filled from `values`. If a placeholder has several values, each further value starts a new
+/// argument.
+fn fill_word(
+    word: &[Segment],
+    position: Option<usize>,
+    values: &Values<'_>,
+    render: &impl Fn(&Segment, Vec<u8>) -> Vec<u8>,
+    arguments: &mut Vec<Vec<u8>>,
+) -> Result<(), String> {
+    let mut argument = Vec::new();
+    for segment in word {
+        for (index, value) in values.of_word(segment, position)?.into_iter().enumerate() {
+            if index > 0 {
+                arguments.push(std::mem::take(&mut argument));
+            }
+            argument.extend(render(segment, value));
+        }
     }
 
-    Ok(arguments)
+    arguments.push(argument);
+    Ok(())
 }

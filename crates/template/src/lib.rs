@@ -6,12 +6,13 @@
 //! `path` help to select. `line` compiles a shell command line, and `display` shows the result to users. `tag` fills
 //! the tag of printed output, and `output_name` the file name of `--output`. `shell`, `literal`, `hints` and
 //! `unfilled` catch command lines that would not do what the user means, with the help of `quoting`. `surprises` catches
-//! inputs that the command would misread.
+//! inputs that the command would misread, and `group` the commands that cannot take several inputs.
 
 mod braces;
 mod display;
 mod expand;
 mod fields;
+mod group;
 mod hints;
 mod line;
 mod literal;
@@ -28,6 +29,7 @@ mod values;
 
 pub use display::CommandDisplay;
 pub use expand::Arguments;
+pub use group::{ARGUMENT_OVERHEAD, group_mistake};
 pub use hints::{literal_placeholder_hints, log_dir_hint};
 pub use line::{Dialect, Evaluation, GuardedScript, Line, Variable, guard, take_pipe_failure};
 pub use literal::{

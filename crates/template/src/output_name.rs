@@ -227,7 +227,9 @@ mod tests {
             slot: 0,
         };
         let arguments = Arguments::parse(&[word.into()], &syntax);
-        let words = arguments.expand(input, staged.map(str::as_bytes)).unwrap();
+        let words = arguments
+            .expand(&[input], staged.map(str::as_bytes))
+            .unwrap();
         words[0].to_str().unwrap().to_owned()
     }
 

@@ -42,6 +42,7 @@ pub(crate) enum Rules {
 }
 
 /// A piece of a command's argument: literal text or a placeholder.
+#[derive(Clone)]
 pub(super) enum Segment {
     Text(Vec<u8>),
     Body(Modifier),

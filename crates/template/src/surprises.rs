@@ -1,10 +1,9 @@
 //! Warnings for an input that a command of `worker run` will treat differently from what users of GNU parallel expect.
 
-use crate::line::{Evaluation, Line, Reader};
+use crate::line::{Line, Reader};
 use crate::parse::Syntax;
 use crate::values::{Input, Values};
 use std::ffi::OsString;
-use wq_base::quoted;
 
 const OTHER_SHELL: &str = "an input with spaces or shell syntax reaches another shell, which splits or runs it; write \
     the command as one shell line that quotes the input for that shell, as in: 'ssh HOST \"wc -l $(printf %q {})\"'";
@@ -34,12 +33,7 @@ impl Surprises {
     /// Prepares to warn about inputs that the command `words` would misread. `is_line` says whether the words are a
     /// shell command line. Returns `None` if no input could cause a warning.
     pub fn new(words: &[OsString], is_line: bool, syntax: &Syntax) -> Option<Self> {
-        let as_typed = |word: &OsString| match word.as_encoded_bytes() {
-            bytes if is_line => bytes.to_vec(),
-            bytes => quoted(bytes).into_bytes(),
-        };
-        let text = words.iter().map(as_typed).collect::<Vec<_>>().join(&b' ');
-        let line = Line::compile(&text, syntax, Evaluation::Allowed).ok()?;
+        let line = Line::of_words(words, is_line, syntax).ok()?;
 
         let may_surprise = line.readers().next().is_some() || syntax.column_separator().is_some();
         if !may_surprise {

@@ -17,14 +17,17 @@ impl TagTemplate {
         })
     }
 
-    /// Returns the tag for `input`. Control characters are escaped in the input, but not in the template's own text.
-    /// If the input cannot fill the template, the input itself is the tag.
-    pub fn fill(&self, input: Input<'_>) -> String {
+    /// Returns the tag for the `inputs` of one command. Control characters are escaped in the inputs, but not in the
+    /// template's own text. If the inputs cannot fill the template, they themselves are the tag.
+    pub fn fill(&self, inputs: &[Input<'_>]) -> String {
         let filled = self
             .0
             .as_ref()
-            .and_then(|template| template.as_text(input).ok());
-        filled.unwrap_or_else(|| line(input.body))
+            .and_then(|template| template.as_text(inputs).ok());
+        filled.unwrap_or_else(|| {
+            let bodies: Vec<_> = inputs.iter().map(|input| line(input.body)).collect();
+            bodies.join(" ")
+        })
     }
 }
 

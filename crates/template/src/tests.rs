@@ -7,7 +7,7 @@ fn filled(word: &str, body: &str, syntax: &Syntax) -> Result<String, String> {
         number: Some(7),
         slot: 2,
     };
-    let arguments = Arguments::parse(&[word.into()], syntax).expand(input, None)?;
+    let arguments = Arguments::parse(&[word.into()], syntax).expand(&[input], None)?;
     let words: Vec<_> = arguments
         .iter()
         .map(|word| word.to_str().unwrap())

@@ -19,8 +19,8 @@ pub struct ListArgs {
 
     /// Send up to N lines as one task, which succeeds or fails as a whole
     ///
-    /// Groups are for commands that read stdin. A placeholder is replaced with all lines of the group, as one
-    /// argument. A group of several lines cannot be passed to the command of `worker --lines`.
+    /// A command reads its group on stdin, or gets the lines as arguments under `worker -X`. A group of several
+    /// lines cannot be passed to the command of `worker --lines`.
     ///
     /// Each line of a group ends with a newline, or with NUL under --null. A group is sent with fewer than N lines
     /// if it reaches 8 MiB, or if no line has arrived from a pipe for a second. Counts, results and the job log

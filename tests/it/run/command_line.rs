@@ -56,8 +56,7 @@ fn habits_from_parallel_are_refused_with_an_alternative() {
     let user = User::new();
     for (words, advice) in [
         ("--transferfile|{}.gz|gzip|:::|a", "needs -S"),
-        ("-n|2|echo|:::|a", "--stdin xargs"),
-        ("-X|echo|:::|a", "--stdin xargs"),
+        ("-m|echo|:::|a", "-X gives each command"),
         ("eval gzip {}|:::|a", "--body-as-code"),
         ("gzip '{}|:::|a", "is not closed"),
         ("date;|:::|a", "where the input belongs"),
@@ -107,7 +106,7 @@ fn habits_from_parallel_are_refused_with_an_alternative() {
 #[ignore = "slow"]
 fn the_example_of_each_tip_works() {
     let cases = [
-        ("-X", "1 a.txt\n"),
+        ("-m", "1 a.txt\n"),
         ("--pipe", "1\n"),
         ("-N0 echo", ":"),
         ("--results", "1 a.txt\n"),

@@ -18,6 +18,9 @@ mod joblog;
 /// Several lists, and GNU parallel's spellings of options.
 mod lists;
 
+/// Several inputs in one command: `-n` and `-X`.
+mod groups;
+
 /// Lines for the shell, and lists of commands.
 mod shell;
 

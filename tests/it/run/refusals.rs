@@ -98,7 +98,6 @@ fn the_corrected_line_does_what_was_meant() {
         ("sh -c 'cp $0 part$PARALLEL_SEQ' ::: a b", "cmp b part2"),
         ("bash -c 'cat >> seen' {} ::: a", "cmp a seen"),
         ("echo 'a  b' '>' {}.txt ::: a", "grep 'a  b' a.txt"),
-        ("-n 2 --stdin rm -f {} :::: list", "[ ! -e a -a ! -e b ]"),
         ("rm ::: a -j 1 --dry-run b", "[ -e a -a -e b ]"),
         ("cp {} {1}.bak ::: a b", "cmp b b.bak"),
         ("--joblog list rm :::: list", "grep 'rm b' list.joblog"),

@@ -310,3 +310,17 @@ fn a_resume_reads_paths_where_it_is_typed_and_keeps_no_bad_option() {
     elsewhere("-S : --log-dir logs").expect(0);
     assert!(user.path("other/logs").exists());
 }
+
+#[test]
+fn a_job_of_format_15_keeps_the_meaning_of_its_placeholders() {
+    let user = User::new();
+    user.write("list", "{\"dir\": \"data/x/\"}\n");
+    let line = r#"worker run --retries 0 --fields sh -c 'test -e ok && echo "$@"' sh '[{dir/}]' '{a:{b:{dir}}}' < list"#;
+    user.bash(line).expect(1);
+
+    let script = r#"
+        record=$(grep -rl '"format": 16' "$XDG_STATE_HOME") && sed '/"format": 16/d' "$record" > old && cp old "$record" &&
+        touch ok && worker run --resume"#;
+    assert_eq!(user.bash(script).expect(0).stdout, "[] {a:{b:data/x/}\n");
+    assert_eq!(user.bash(line).expect(0).stdout, "[x] {a:{b:data/x/}}\n");
+}

@@ -184,7 +184,7 @@ fn json_in_a_command_with_named_fields_arrives_whole() {
         ("{a:{b:{n}}}", "{a:{b:1}}"),
     ] {
         let ended = user.worker(&format!("run --fields --file list printf %s {json}"));
-        assert_eq!(ended.expect(0).stdout.trim_end(), printed, "{ended}");
+        assert_eq!(ended.expect(0).stdout.trim_end(), printed);
     }
 }
 

@@ -52,7 +52,7 @@ fn add_inputs(merger: &mut Merger, job: &Job) -> Result<bool, Fault> {
     let is_continued = false;
 
     let count_before = merger.inputs();
-    job.read_digests(|digests| merger.add(digests, &no_outcomes, is_continued))?;
+    job.read_input_digests(|digests| merger.add(digests, &no_outcomes, is_continued))?;
     Ok(merger.inputs() > count_before)
 }
 

@@ -4,6 +4,7 @@ use crate::lookup::all_jobs;
 use crate::store::Job;
 use wq_base::output::Report;
 use wq_base::{Fault, counted};
+use wq_ledger::members::{Memberships, MembershipsBuilder};
 use wq_ledger::merging::{Merger, Verdicts};
 use wq_ledger::{Entry, Ledger};
 use wq_options::name::Name;
@@ -25,6 +26,20 @@ pub fn merge(jobs: &[&Job], continued: usize, ledger: &Ledger) -> Result<Verdict
         job.read_digests(|digests| merger.add(digests, ledger, index == continued))?;
     }
     Ok(merger.finish())
+}
+
+/// Works out which inputs count as done for `continued`, a job with groups of arguments whose outcomes `ledger` has. It is one
+/// of the `jobs` with the same command line, which must be sorted latest first.
+pub fn memberships(jobs: &[&Job], continued: &Job, ledger: &Ledger) -> Result<Memberships, Fault> {
+    let mut builder = MembershipsBuilder::default();
+    for job in jobs {
+        if job.path() == continued.path() {
+            builder.add_own(&job.read_members()?, ledger);
+        } else {
+            builder.add_other(&job.read_members()?, &job.read_ledger()?);
+        }
+    }
+    Ok(builder.finish())
 }
 
 /// Warns if resuming `job` would run inputs that a newer job with the same command line has already done.

@@ -25,6 +25,7 @@ use word::Word;
 use work::Work;
 use wq_base::now_ms;
 use wq_files::output_file::portable_digest;
+use wq_ledger::matching::Grouping;
 use wq_options::name::{Name, is_internal};
 use wq_options::scope::{Scope, within};
 use wq_queue::task::Batches;
@@ -257,11 +258,34 @@ impl Record {
 
     /// Whether both jobs read their lists alike, as far as that is recorded, and pass the inputs to the command alike.
     fn treats_inputs_like(&self, line: &Self) -> bool {
-        let reads_alike = match (&self.source, &line.source) {
-            (Some(own), Some(other)) => own.reading() == other.reading(),
+        let reads_alike = match (self.reading(), line.reading()) {
+            (Some(own), Some(other)) => own == other,
             _ => true,
         };
         reads_alike && self.format() == line.format()
+    }
+
+    /// Returns a key that is equal for lists that give the same inputs. The size of a group of arguments does not count.
+    pub(crate) fn reading(&self) -> Option<(bool, Vec<Word>)> {
+        let source = self.source.as_ref()?;
+        let mut options = source.reading_options();
+        if self.grouping() == Grouping::Arguments {
+            Name::Group.remove_from(&mut options);
+        }
+
+        let words = options.into_iter().map(|option| option.word.into());
+        Some((source.is_csv(), words.collect()))
+    }
+
+    pub fn grouping(&self) -> Grouping {
+        let mut options = self.options.iter();
+        if options.any(|word| Name::InternalGroups.matches(&word.to_option())) {
+            return Grouping::Arguments;
+        }
+        self.source
+            .as_ref()
+            .and_then(Source::group)
+            .map_or(Grouping::None, Grouping::Stdin)
     }
 
     /// Returns the options that say how the command gets an input.
@@ -272,7 +296,10 @@ impl Record {
         // Leave out the flag that says whether the command runs in a shell. It can differ between identical command
         // lines, because it depends on which files and exported functions exist at the time.
         Name::InternalShell.remove_from(&mut options);
+
+        // Leave out the flags that do not make another line of the same command.
         Name::InternalFormat15.remove_from(&mut options);
+        Name::Xargs.remove_from(&mut options);
         options.retain(|option| !Name::InternalLists.matches(option) || option.value() != "1");
 
         options

@@ -125,27 +125,22 @@ impl Source {
             .collect()
     }
 
-    /// Returns a key that is equal for lists that are split into inputs in the same way.
-    pub fn reading(&self) -> (bool, Vec<Word>) {
-        let is_csv = self
-            .options
+    pub(super) fn is_csv(&self) -> bool {
+        self.options
             .iter()
-            .any(|word| Name::Csv.matches(&word.to_option()));
-        let options = self.reading_options().into_iter();
-        (is_csv, options.map(|option| option.word.into()).collect())
+            .any(|word| Name::Csv.matches(&word.to_option()))
     }
 
     /// Whether both lists are the rows of a CSV file with the same name.
     pub fn has_csv_file_of(&self, other: &Self) -> bool {
-        let (is_csv, _) = self.reading();
-        is_csv
+        self.is_csv()
             && !self.files.is_empty()
             && self.options == other.options
             && self.lists == other.lists
     }
 
     /// Returns the value of `-n`, the maximum number of lines that are grouped into one input.
-    pub fn group(&self) -> Option<u32> {
+    pub(super) fn group(&self) -> Option<u32> {
         let mut options = self.options.iter().map(Word::to_option);
         let size = options.find(|option| Name::Group.matches(option))?;
         size.value().to_str()?.parse().ok()

@@ -4,7 +4,6 @@
 use super::heartbeat::{self, Heartbeat, IsHeld};
 use super::{cannot_use, create_directory, file_name};
 use crate::record::Record;
-use crate::record::source::Source;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -142,7 +141,7 @@ impl LineLock {
             record.workdir_place().map(|place| place.latest()),
             &record.command,
             record.format(),
-            record.source.as_ref().map(Source::reading),
+            record.reading(),
         );
         let key = name.map_or_else(|| format!("{line:?}"), ToString::to_string);
 

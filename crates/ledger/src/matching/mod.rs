@@ -18,6 +18,16 @@ pub(crate) const LOST: Digest = [0; 16];
 #[derive(Debug, PartialEq, Eq)]
 pub struct Mismatch(pub u64);
 
+/// Whether a job's tasks are groups of inputs, and how its command gets them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Grouping {
+    #[default]
+    None,
+    /// Groups of at most this many lines.
+    Stdin(u32),
+    Arguments,
+}
+
 /// Whether an input of a new list is already known to the job that is resumed, and whether it has succeeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Match {
@@ -85,14 +95,19 @@ impl Default for Known {
 
 impl Matcher {
     /// Builds a matcher that recognizes a job's earlier inputs. `digests` are their hashes in order, starting with
-    /// input 1, and `ledger` has their outcomes. `group` is the value of `-n`, the maximum number of lines in an input.
-    pub fn new(digests: impl Iterator<Item = Digest>, group: Option<u32>, ledger: &Ledger) -> Self {
+    /// input 1, and `ledger` has their outcomes.
+    pub fn new(digests: impl Iterator<Item = Digest>, grouping: Grouping, ledger: &Ledger) -> Self {
         let mut recorded = 0;
         let numbered = (1..).zip(digests.inspect(|_| recorded += 1));
         let numbered = numbered.filter(|(_, digest)| *digest != LOST);
-        let known = match group {
-            Some(size) => Known::Groups(Groups::new(numbered.collect(), size).into()),
-            None => Known::Values(Values::new(numbered, ledger)),
+        let known = match grouping {
+            Grouping::None => Known::Values(Values::new(numbered, ledger)),
+            Grouping::Stdin(size) => Known::Groups(Groups::new(numbered.collect(), size).into()),
+            // The members of such groups are recognized instead.
+            Grouping::Arguments => {
+                numbered.for_each(drop);
+                Known::default()
+            }
         };
 
         let standing = |position| match (
@@ -159,6 +174,27 @@ impl Matcher {
             records.extend(self.register_new(record, new_digest, observe));
         }
         Ok(())
+    }
+
+    /// Notes that the list has `group`, a group of arguments that the job had before. Returns it unless it has succeeded and
+    /// its output has been printed.
+    pub fn repeat_group(&mut self, group: ListRecord) -> Option<ListRecord> {
+        self.observe_known(group, &mut |_, _| Success::Stands)
+    }
+
+    /// Returns the position for a new group of arguments with this `body`.
+    pub fn add_group(&mut self, body: &[u8]) -> u64 {
+        self.new.push(digest_of(body));
+        self.inputs += 1;
+        self.inputs
+    }
+
+    /// Returns the position for a group of the `inputs` that other jobs have done.
+    pub fn inherit_group(&mut self, inputs: &[Digest]) -> u64 {
+        let position = self.add_group(inputs.as_flattened());
+        self.removed.count += 1;
+        self.removed.inherited.push(position);
+        position
     }
 
     /// Reports an input that the job already had to `observe`. Returns its `record`, unless the input has succeeded and

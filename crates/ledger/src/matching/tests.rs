@@ -76,7 +76,7 @@ impl Job {
     /// Returns whether the call exits with 0.
     fn call(&mut self, call: &Call) -> bool {
         let mut ledger = self.restore();
-        let mut matcher = Matcher::new(self.digests.iter().copied(), None, &ledger);
+        let mut matcher = Matcher::new(self.digests.iter().copied(), Grouping::None, &ledger);
         let before = usize::try_from(matcher.inputs()).unwrap();
         self.digests.resize(before, LOST);
         self.printed.clear();
@@ -198,7 +198,7 @@ fn regrouped(earlier: &[&str], later: &[&str]) -> Result<Vec<(u64, String)>, Mis
     let mut ledger = Ledger::new(Order::AsFinished);
     first.assign(&mut records(earlier), &mut |_, _| Success::Stands)?;
     ledger.apply(&Entry::settled(1, Ending::Done));
-    let mut matcher = Matcher::new(first.take_new().into_iter(), Some(2), &ledger);
+    let mut matcher = Matcher::new(first.take_new().into_iter(), Grouping::Stdin(2), &ledger);
     let mut left = records(later);
     matcher.assign(&mut left, &mut |_, _| Success::Stands)?;
     matcher.check_end()?;

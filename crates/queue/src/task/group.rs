@@ -3,6 +3,7 @@
 
 use super::headers;
 use super::message::Task;
+use wq_base::group::split_group;
 
 impl Task {
     /// Returns the body as a single value. If `new_task -n` packed exactly one item into the body, the item's final
@@ -21,13 +22,9 @@ impl Task {
     /// Returns the items that `new_task -n` packed into the body, without the newline or NUL that ends each item. Any
     /// other body is returned as one item.
     pub fn items(&self) -> Vec<&[u8]> {
-        match &self.body[..] {
-            [items @ .., end @ (b'\n' | b'\0')]
-                if self.properties.header(headers::GROUP).is_some() =>
-            {
-                items.split(|byte| byte == end).collect()
-            }
-            body => vec![body],
+        match self.properties.header(headers::GROUP) {
+            Some(_) => split_group(&self.body),
+            None => vec![&self.body],
         }
     }
 }

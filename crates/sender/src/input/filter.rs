@@ -18,14 +18,15 @@ pub type Filter =
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lookahead {
     Allowed,
-    /// The list has ended, or it is a pipe and has kept the filter waiting for too long.
-    Over,
+    /// The list is a pipe, and has kept the filter waiting for too long.
+    Overdue,
+    Ended,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Filtered {
     Passed,
-    /// The filter keeps some records, and passes them on in a later call.
+    /// The filter keeps some records, and passes them on in a later call. It must keep none once the list has ended.
     Held,
 }
 
@@ -40,6 +41,7 @@ pub(super) fn apply(reader: Reader, filter: Filter, may_stall: bool) -> Reader {
 }
 
 struct FilteredReader {
+    /// `None` once the list has ended.
     source: Option<Source>,
     filter: Filter,
     may_stall: bool,
@@ -68,9 +70,13 @@ impl FilteredReader {
             .map(|since| since + MAX_HOLD);
         let (mut chunk, lookahead) = match self.read(deadline)? {
             Some(chunk) => (chunk, Lookahead::Allowed),
-            None if self.held_since.is_some() => (Chunk::default(), Lookahead::Over),
-            None => return Ok(None),
+            None if self.held_since.is_none() => return Ok(None),
+            None if self.source.is_none() => (Chunk::default(), Lookahead::Ended),
+            None => (Chunk::default(), Lookahead::Overdue),
         };
+        if lookahead != Lookahead::Allowed {
+            self.held_since = None;
+        }
 
         match (self.filter)(&mut chunk.records, lookahead).map_err(io::Error::other)? {
             Filtered::Passed => self.held_since = None,
@@ -85,17 +91,24 @@ impl FilteredReader {
             self.start_relay()?;
         }
 
-        match (&mut self.source, deadline) {
-            (None, _) => Ok(None),
-            (Some(Source::Direct(reader)), _) => reader.next().transpose(),
-            (Some(Source::Relayed(chunks)), None) => chunks.recv().ok().transpose(),
-            (Some(Source::Relayed(_)), Some(deadline)) if deadline <= Instant::now() => Ok(None),
+        let next = match (&mut self.source, deadline) {
+            (None, _) => None,
+            (Some(Source::Direct(reader)), _) => reader.next(),
+            (Some(Source::Relayed(chunks)), None) => chunks.recv().ok(),
+            (Some(Source::Relayed(_)), Some(deadline)) if deadline <= Instant::now() => {
+                return Ok(None);
+            }
             (Some(Source::Relayed(chunks)), Some(deadline)) => match chunks.recv_deadline(deadline)
             {
-                Ok(chunk) => chunk.map(Some),
-                Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => Ok(None),
+                Err(RecvTimeoutError::Timeout) => return Ok(None),
+                received => received.ok(),
             },
+        };
+
+        if next.is_none() {
+            self.source = None;
         }
+        next.transpose()
     }
 
     fn start_relay(&mut self) -> io::Result<()> {

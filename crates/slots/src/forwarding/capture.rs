@@ -4,7 +4,6 @@ use super::live::LiveOutput;
 use super::log::AttemptLog;
 use super::plan::OutputPlan;
 use super::reader_stops::ReaderStops;
-use crate::command::input;
 use crate::outbox::Outbox;
 use crate::process::control::Control;
 use crate::run_output::{CommandOutput, OutputStream, RunOutput};
@@ -16,7 +15,6 @@ use wq_base::lock;
 use wq_base::output::Tagger;
 use wq_base::stderr::{last_bytes, shorten};
 use wq_files::transfer::Complaints;
-use wq_template::TagTemplate;
 
 /// The maximum number of bytes from the end of a command's stderr that are stored in its result or dead letter.
 const KEPT: usize = 2 * 1024;
@@ -87,20 +85,17 @@ pub(crate) struct Capture<'a> {
 }
 
 impl<'a> Capture<'a> {
-    /// Prepares to capture the output of the command that runs `job` in `slot`, as `plan` prescribes.
+    /// Prepares to capture the output of the command that runs `job`, as `plan` prescribes. `tag` starts each line.
     pub(crate) fn new(
         plan: &'a OutputPlan,
-        slot: usize,
+        tag: Option<String>,
         job: &DeliveredTask,
         log: Option<AttemptLog<'a>>,
         outbox: &'a Outbox,
         control: &'a Control,
         timeout: Option<Duration>,
     ) -> Self {
-        let tagger = plan.tag().map(|template: &TagTemplate| {
-            let tag = template.fill(input(slot, Some(job)));
-            Tagger::new(&tag).with_meters(plan.is_live())
-        });
+        let tagger = tag.map(|tag| Tagger::new(&tag).with_meters(plan.is_live()));
         let relay = |tagger| Relay {
             tagger,
             ..Relay::default()

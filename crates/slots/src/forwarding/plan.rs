@@ -97,7 +97,7 @@ impl OutputPlan {
         self.is_live && !self.is_persistent
     }
 
-    pub(super) fn tag(&self) -> Option<&TagTemplate> {
+    pub(crate) fn tag(&self) -> Option<&TagTemplate> {
         self.tag.as_ref()
     }
 

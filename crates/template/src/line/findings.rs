@@ -15,6 +15,8 @@ pub(super) struct Findings {
     pub holes: Vec<Hole>,
     /// The tokens of each list of commands that has been scanned to its end.
     pub lists: Vec<Vec<Token>>,
+    /// The arguments of commands that have a placeholder for the input, outside any substitution.
+    pub input_arguments: Vec<Extent>,
     /// The first construct in the command line that would run a placeholder's value as code.
     pub evaluator: Option<Evaluator>,
     /// The nesting depth and the name of the shell command line's main program. The main program is the first program
@@ -108,6 +110,16 @@ pub(super) struct Word {
     pub holes: Vec<usize>,
     /// The placeholder with which the word begins, as an index into `Findings::holes`.
     pub leading: Option<usize>,
+    /// Whether a placeholder for the input is in the word itself, and not only behind a variable or in a substitution.
+    pub has_placeholder: bool,
+    pub extent: Extent,
+}
+
+/// Where a word begins and ends, each as the number of bytes from there to the end of the script.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Extent {
+    pub start: usize,
+    pub end: usize,
 }
 
 impl Word {

@@ -3,12 +3,14 @@
 //! No value is pasted into the line. Each placeholder becomes a reference to a variable, and the values are passed as
 //! the shell's arguments. `scanner` and `words` follow the line's syntax, to find the quoting around each placeholder
 //! (its `hole`). `usage` and `readers` find the common commands that evaluate a value once more. No scan can find them
-//! all. `guard` uses the scan's `token`s to make a failure before a pipe fail the line.
+//! all. `guard` uses the scan's `token`s to make a failure before a pipe fail the line. `repetition` prepares a line for
+//! groups of inputs.
 
 mod findings;
 mod guard;
 mod hole;
 mod readers;
+mod repetition;
 mod scanner;
 mod token;
 mod usage;
@@ -20,10 +22,13 @@ pub(super) use hole::{Reader, quoted_value};
 use findings::{Exposure, Findings, is_name};
 use hole::Number;
 
+use crate::group::{ARGUMENT_OVERHEAD, NO_INPUT};
 use crate::parse::{Segment, Syntax};
 use crate::values::Values;
 use hole::{Hole, Place, Quoting};
-use wq_base::escape;
+use std::ffi::OsString;
+use std::ops::Range;
+use wq_base::{escape, quoted};
 
 /// The prefix of the shell variables that hold the placeholders' values. A number follows it, as in `_wq1`.
 const VARIABLE: &str = "_wq";
@@ -53,7 +58,12 @@ pub struct Line {
     exposure: Option<Exposure>,
     has_functions: bool,
     program: Option<Vec<u8>>,
+    /// The words that are repeated for each input of a group, as ranges of `segments`.
+    repeated: Vec<Range<usize>>,
 }
+
+/// A piece of a shell command line: literal text, or a placeholder with its quoting and role.
+type Part<'a> = (&'a Segment, Option<&'a Hole>);
 
 /// Returns the command line that `segments` make up, with `MARK` in place of each placeholder.
 fn marked(segments: &[Segment]) -> Vec<u8> {
@@ -94,6 +104,7 @@ impl Line {
                 exposure: None,
                 has_functions: false,
                 program: None,
+                repeated: Vec::new(),
             });
         }
 
@@ -112,7 +123,28 @@ impl Line {
             exposure: found.exposure,
             has_functions: !found.functions.is_empty(),
             program: found.program.map(|(_depth, name)| name),
+            repeated: Vec::new(),
         })
+    }
+
+    /// Compiles the command `words` in order to examine it. Unless it `is_line`, its words are quoted for that.
+    pub(crate) fn of_words(
+        words: &[OsString],
+        is_line: bool,
+        syntax: &Syntax,
+    ) -> Result<Self, String> {
+        let as_typed = |word: &OsString| match word.as_encoded_bytes() {
+            bytes if is_line => bytes.to_vec(),
+            bytes => quoted(bytes).into_bytes(),
+        };
+        let text = words.iter().map(as_typed).collect::<Vec<_>>().join(&b' ');
+        Self::compile(&text, syntax, Evaluation::Allowed)
+    }
+
+    /// Lets the line take groups of inputs. Fails with a usage error if a placeholder cannot stand for several inputs.
+    pub fn for_groups(mut self) -> Result<Self, String> {
+        self.repeated = repetition::isolate_arguments(&mut self.segments)?;
+        Ok(self)
     }
 
     /// Returns the line as it was typed, with NUL in place of each placeholder.
@@ -126,12 +158,25 @@ impl Line {
             return Vec::new();
         };
 
-        let segments = std::mem::take(&mut self.segments).into_iter();
-        let mut placeholders = segments.filter(|segment| !matches!(segment, Segment::Text(_)));
+        let mut placeholders = self
+            .segments
+            .iter()
+            .filter(|segment| !matches!(segment, Segment::Text(_)));
+        let mut segments = Vec::new();
         for text in guarded.text.split(|byte| *byte == MARK) {
-            self.segments.push(Segment::Text(text.to_vec()));
-            self.segments.extend(placeholders.next());
+            segments.push(Segment::Text(text.to_vec()));
+            segments.extend(placeholders.next().cloned());
         }
+
+        // The guards have moved the words. Like any line that cannot be scanned, the line otherwise stays without guards.
+        if !self.repeated.is_empty() {
+            let Ok(repeated) = repetition::isolate_arguments(&mut segments) else {
+                return Vec::new();
+            };
+            self.repeated = repeated;
+        }
+
+        self.segments = segments;
         guarded.variables
     }
 
@@ -184,9 +229,9 @@ impl Line {
 
     /// Returns the shell's arguments after `-c`: the script and, if there are values, the name for `$0` and the
     /// values.
-    pub(super) fn arguments(&self, values: &Values<'_>) -> Result<Vec<Vec<u8>>, String> {
+    pub(super) fn arguments(&self, group: &[Values<'_>]) -> Result<Vec<Vec<u8>>, String> {
         let mut passed = Vec::new();
-        let line = self.render(values, |hole, value| {
+        let line = self.render(group, |hole, value| {
             passed.push(value);
             hole.reference(&format!("{VARIABLE}{}", passed.len()), self.has_functions)
         })?;
@@ -203,20 +248,68 @@ impl Line {
         Ok([script, b"sh".to_vec()].into_iter().chain(passed).collect())
     }
 
-    /// Returns the shell command line with the quoted `values` in place of its placeholders, for users to read.
-    pub(super) fn display(&self, values: &Values<'_>) -> Result<Vec<u8>, String> {
-        self.render(values, |hole, value| hole.literal(&value))
+    /// Returns the shell command line with the quoted values of `group` in place of its placeholders, for users to read.
+    pub(super) fn display(&self, group: &[Values<'_>]) -> Result<Vec<u8>, String> {
+        self.render(group, |hole, value| hole.literal(&value))
     }
 
-    /// Returns the shell command line with each placeholder replaced by what `write` returns for its value. Fails if a
-    /// value is missing, or is not safe in the shell's arithmetic.
+    /// Returns how many bytes an input with these `values` adds to the shell's arguments, as one of a group.
+    pub(super) fn size_in_group(&self, values: &Values<'_>) -> Result<usize, String> {
+        // No group has so many values that their numbers have more digits.
+        const ASSIGNMENT: &str = "_wq9999=${9999} ";
+
+        let mut passed = 0;
+        let mut write = |hole: &Hole, value: Vec<u8>| {
+            passed += ASSIGNMENT.len() + value.len() + ARGUMENT_OVERHEAD;
+            hole.reference("_wq9999", self.has_functions)
+        };
+
+        let parts: Vec<_> = self.parts().collect();
+        let mut script = 0;
+        for word in &self.repeated {
+            script += self
+                .render_parts(&parts[word.clone()], values, &mut write)?
+                .len()
+                + 1;
+        }
+        Ok(script + passed)
+    }
+
+    /// Returns the shell command line with each placeholder replaced by what `write` returns for its value. `group` has the
+    /// values of each input. Fails if a value is missing, or is not safe in the shell's arithmetic.
     fn render(
         &self,
-        values: &Values<'_>,
+        group: &[Values<'_>],
         mut write: impl FnMut(&Hole, Vec<u8>) -> String,
     ) -> Result<Vec<u8>, String> {
+        let first = group.first().ok_or(NO_INPUT)?;
+        let parts: Vec<_> = self.parts().collect();
+
         let mut line = Vec::new();
-        for (segment, hole) in self.parts() {
+        let mut rendered = 0;
+        for word in &self.repeated {
+            line.extend(self.render_parts(&parts[rendered..word.start], first, &mut write)?);
+
+            let mut copies = Vec::new();
+            for values in group {
+                copies.push(self.render_parts(&parts[word.clone()], values, &mut write)?);
+            }
+            line.extend(copies.join(&b' '));
+            rendered = word.end;
+        }
+
+        line.extend(self.render_parts(&parts[rendered..], first, &mut write)?);
+        Ok(line)
+    }
+
+    fn render_parts(
+        &self,
+        parts: &[Part<'_>],
+        values: &Values<'_>,
+        write: &mut impl FnMut(&Hole, Vec<u8>) -> String,
+    ) -> Result<Vec<u8>, String> {
+        let mut line = Vec::new();
+        for &(segment, hole) in parts {
             let mut words = values.of(segment)?;
             if let Some(hole) = hole {
                 for word in &mut words {
@@ -234,9 +327,7 @@ impl Line {
         Ok(line)
     }
 
-    /// Returns the pieces of the command line in order. A placeholder comes with its `Hole` (its quoting and role), and
-    /// literal text with `None`.
-    fn parts(&self) -> impl Iterator<Item = (&Segment, Option<&Hole>)> {
+    fn parts(&self) -> impl Iterator<Item = Part<'_>> {
         let mut holes = self.holes.iter().flatten();
         self.segments.iter().map(move |segment| match segment {
             Segment::Text(_) => (segment, None),

@@ -3,7 +3,7 @@
 //! This is not a full parser: it accepts much that the shell will refuse. It only has to know the quoting at each
 //! placeholder, and which words form a command.
 
-use super::findings::{Evaluator, Findings, Word};
+use super::findings::{Evaluator, Extent, Findings, Word};
 use super::hole::Quoting;
 use super::token::{Kind, Token};
 use super::{MARK, usage};
@@ -133,10 +133,15 @@ impl<'a> Scanner<'a> {
         scan: impl FnOnce(&mut Scanner<'_>) -> Scan,
     ) -> Scan {
         let earlier_lists = self.found.lists.len();
+        let earlier_arguments = self.found.input_arguments.len();
         scan(&mut Scanner::new(text, self.found))?;
 
         for token in self.found.lists[earlier_lists..].iter_mut().flatten() {
             token.from_end = position(token.from_end);
+        }
+        for extent in &mut self.found.input_arguments[earlier_arguments..] {
+            extent.start = position(extent.start);
+            extent.end = position(extent.end);
         }
         Ok(())
     }
@@ -260,7 +265,11 @@ impl<'a> Scanner<'a> {
     /// Scans a word of a command, and adds it to `tokens`.
     fn word_token(&mut self, tokens: &mut Vec<Token>) -> Scan<Word> {
         let start = self.rest;
-        let word = self.word()?;
+        let mut word = self.word()?;
+        word.extent = Extent {
+            start: start.len(),
+            end: self.rest.len(),
+        };
 
         let kind = Kind::Word {
             text: word.text.clone(),

@@ -68,7 +68,7 @@ fn stdout<'a>(shell: &str, arguments: impl IntoIterator<Item = &'a [u8]>) -> Vec
 }
 
 fn run(shell: &str, line: &str, body: &[u8]) -> Result<Vec<u8>, String> {
-    let arguments = compile(line, Evaluation::Refused)?.expand(input(body), None)?;
+    let arguments = compile(line, Evaluation::Refused)?.expand(&[input(body)], None)?;
     Ok(stdout(shell, arguments.iter().map(CString::as_bytes)))
 }
 
@@ -110,7 +110,7 @@ fn fuzz_no_line_causes_a_panic() {
     wq_fuzz::check(&vec(vec(pieces, 0..12), 20), |lines| {
         for line in lines {
             if let Ok(arguments) = compile(&line.concat(), Evaluation::Refused) {
-                prop_assert!(arguments.expand(input(b"1"), None).is_ok());
+                prop_assert!(arguments.expand(&[input(b"1")], None).is_ok());
             }
         }
         Ok(())
@@ -122,7 +122,8 @@ fn a_printed_line_does_the_same() {
     let name = "it's \"a\" `b` \\ $c\t";
     for line in PORTABLE.iter().chain(&ONLY_BASH) {
         let arguments = compile(line, Evaluation::Refused).unwrap();
-        let shown = String::from_utf8(arguments.display(input(name.as_bytes())).unwrap()).unwrap();
+        let shown =
+            String::from_utf8(arguments.display(&[input(name.as_bytes())]).unwrap()).unwrap();
         let printed = String::from_utf8(stdout("bash", [shown.as_bytes()])).unwrap();
         assert_eq!(printed, format!("<{name}>"), "{shown}");
     }
@@ -198,7 +199,7 @@ fn no_input_runs_a_command_through_arithmetic_by_a_detour() {
         }
         let allowed = compile(line, Evaluation::Allowed).unwrap();
         assert!(
-            allowed.expand(input(b"a[$(echo 1)]"), None).is_ok(),
+            allowed.expand(&[input(b"a[$(echo 1)]")], None).is_ok(),
             "{line}"
         );
     }

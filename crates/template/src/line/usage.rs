@@ -16,6 +16,12 @@ const KEYWORDS: &str = "! { if then elif else while until do time -p command bui
 const PREPARATIONS: &str =
     "for select case cd source . set export local declare read mkdir [ [[ test done fi esac }";
 
+/// The commands that cannot take a list of values where they take one value.
+const SINGLE_OPERANDS: &str = "[ [[ test case cd";
+
+/// The commands whose arguments may be assignments.
+const ASSIGNERS: &str = "declare typeset local readonly export env";
+
 /// The operators of `[[ … ]]` that evaluate their operands as arithmetic.
 const COMPARISONS: &str = "-eq -ne -lt -le -gt -ge";
 
@@ -34,6 +40,7 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
         assign(word, found);
     }
     examine_numeric_comparisons(command, found);
+    record_input_arguments(command, found);
 
     let Some((program, arguments)) = command.split_first() else {
         return;
@@ -73,6 +80,26 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
 
     track_input_in_positional_parameters(program, arguments, found);
     mark_placeholders_as_program_or_option(program, arguments, found);
+}
+
+/// Records the words of `command` that have a placeholder, and may be repeated for each input of a group.
+fn record_input_arguments(command: &[Word], found: &mut Findings) {
+    let arguments = match command {
+        values if found.is_in_array => values,
+        [program, ..] if is_one_of(program, SINGLE_OPERANDS) => return,
+        [program, arguments @ ..] if is_one_of(program, ASSIGNERS) => {
+            let is_setting =
+                |word: &&Word| word.text.starts_with(b"-") || assigned_name(word).is_some();
+            &arguments[arguments.iter().take_while(is_setting).count()..]
+        }
+        [_program, arguments @ ..] => arguments,
+        [] => return,
+    };
+
+    let with_placeholder = arguments.iter().filter(|word| word.has_placeholder);
+    found
+        .input_arguments
+        .extend(with_placeholder.map(|word| word.extent));
 }
 
 /// Records `program` as the line's main program, which is the first program at the lowest depth of `$(…)`. Setup

@@ -84,6 +84,7 @@ impl<'a> Scanner<'a> {
 
         if self.found.are_inputs.get(index) == Some(&true) {
             word.holes.push(index);
+            word.has_placeholder = true;
             self.add_input(word);
         } else {
             word.text.push(b'$');

@@ -155,7 +155,7 @@ fn dry_run(command: &TaskCommand, body: &[u8], report: &Report) -> anyhow::Resul
         number: Some(1),
         slot: 0,
     };
-    let words = command.words(input, None);
+    let words = command.words(&[input], None);
     let words = words.map_err(|why| Fault::new(Kind::Other, why))?;
     let words: Vec<String> = words.iter().map(|word| quoted(word.to_bytes())).collect();
 

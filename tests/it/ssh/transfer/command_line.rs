@@ -22,7 +22,7 @@ fn options_that_cannot_work_are_usage_errors() {
             "-S : --transfer --extra-files keep cat",
             "only with --output",
         ),
-        ("-S : --transfer -n 2 --stdin cat", "groups of inputs"),
+        ("-S : --transfer -n 2 --stdin cat", "files of single inputs"),
         ("-S : --transfer --lines cat", "cannot be used with"),
     ] {
         let ended = user.worker(&format!("run {options} ::: a"));

@@ -4,8 +4,10 @@
 //! to the hosts.
 
 use super::WorkerArgs;
+use std::num::NonZeroU16;
 use work_queue::cli::Common;
 use wq_amqp::connector::RetryFor;
+use wq_base::Fault;
 use wq_consumer::concurrency;
 use wq_options::GivenOption;
 use wq_queue::queues::QueueName;
@@ -65,6 +67,22 @@ impl WorkerArgs {
         self.work.concurrency = concurrency(ALL_CPUS)?;
         self.pass_on("concurrency", ALL_CPUS);
         Ok(())
+    }
+
+    /// Returns the slots of all hosts together. Without `-j`, each host is taken to have as many CPUs as this machine.
+    pub fn total_slots(&self, has_concurrency: bool) -> Result<usize, Fault> {
+        let concurrency = if has_concurrency {
+            self.work.concurrency.get()
+        } else {
+            concurrency(ALL_CPUS).map_or(1, NonZeroU16::get)
+        };
+
+        if !self.remote.has_hosts() {
+            return Ok(concurrency.into());
+        }
+
+        let hosts = self.remote.hosts()?;
+        Ok(hosts.iter().map(|host| host.slots_with(concurrency)).sum())
     }
 
     fn pass_on(&mut self, name: &str, value: &str) {

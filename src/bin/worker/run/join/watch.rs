@@ -193,8 +193,10 @@ impl ListComparer {
 }
 
 fn share_an_input(one: &Job, other: &Job) -> Result<bool, Fault> {
-    let inputs: HashSet<_> = one.read_digests(|digests| digests.collect())?;
-    other.read_digests(|mut digests| Iterator::any(&mut digests, |digest| inputs.contains(&digest)))
+    let inputs: HashSet<_> = one.read_input_digests(|digests| digests.collect())?;
+    other.read_input_digests(|mut digests| {
+        Iterator::any(&mut digests, |digest| inputs.contains(&digest))
+    })
 }
 
 /// Waits until the `worker run` of `job` exits or may have sent more tasks. An empty queue does not prove that the job

@@ -10,9 +10,8 @@ pub const PERL_TIP: &str = "`{= =}` is not supported; change the input in the sh
 /// Options that `worker run` lacks, and the working alternatives.
 const TIPS: [(&str, &str); 12] = [
     (
-        "-L -l -X -m --max-lines --xargs",
-        "xargs passes several inputs to one command, as in: \
-         worker run -n 100 --stdin xargs -d '\\n' wc -l < list",
+        "-L -l -m --max-lines",
+        "-X gives each command as many inputs as fit, and -n N at most N, as in: worker run -n 100 wc -l < list",
     ),
     (
         "--pipe --spreadstdin --pipepart --pipe-part --block --blocksize --block-size",

@@ -90,15 +90,15 @@ pub fn list_config(args: &JobArgs, lists: Vec<CombinedList>) -> Result<Option<Li
 
     Ok(Some(ListConfig {
         source,
-        group: args.list.group,
+        group: args.stdin_group(),
         empty: args.list.empty_records(),
     }))
 }
 
 /// Makes `words` the inputs, even the empty words. They are read as NUL-terminated records, unless `-n` groups them
-/// without `-0`, in which case they are read as lines.
+/// for stdin without `-0`, in which case they are read as lines.
 fn of_words(mut words: Vec<OsString>, args: &JobArgs) -> ListConfig {
-    let are_lines = args.list.group.is_some() && !args.has_nul_list;
+    let are_lines = args.stdin_group().is_some() && !args.has_nul_list;
     let separator = if are_lines { b'\n' } else { b'\0' };
 
     // One carriage return is dropped from the end of a line, so add a second one to keep the word intact.
@@ -110,7 +110,7 @@ fn of_words(mut words: Vec<OsString>, args: &JobArgs) -> ListConfig {
 
     ListConfig {
         source: ListSource::Words { words, separator },
-        group: args.list.group,
+        group: args.stdin_group(),
         empty: EmptyRecords::Keep,
     }
 }

@@ -6,6 +6,7 @@ use crate::consume::{BrokerArgs, WorkerArgs};
 use clap::Parser;
 use clap::builder::Resettable::Reset;
 use std::ffi::{OsStr, OsString};
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 use work_queue::new_task::ListArgs;
 use wq_base::{Fault, Kind};
@@ -21,7 +22,7 @@ const NO_PROGRAM_CODES: [u8; 2] = [126, 127];
 #[derive(Parser)]
 #[command(name = "worker", no_binary_name = true)]
 // A job always has a list, even if no option names it.
-#[command(mut_arg("group", |arg| arg.requires(Reset)), mut_arg("keep_empty", |arg| arg.requires(Reset)))]
+#[command(mut_arg("group", |arg| arg.requires(Reset).conflicts_with(Reset)), mut_arg("keep_empty", |arg| arg.requires(Reset)))]
 pub struct JobArgs {
     #[command(flatten)]
     pub list: ListArgs,
@@ -73,6 +74,13 @@ impl JobArgs {
         let args = Self::parse(work, &[]).map_err(unusable)?;
         args.check()?;
         Ok(args)
+    }
+
+    /// Returns the value of `-n` if the groups go to the command's stdin.
+    pub fn stdin_group(&self) -> Option<NonZeroU32> {
+        self.list
+            .group
+            .filter(|_| !self.worker.command.takes_groups())
     }
 
     /// Completes the options of the workers that do `work` on `queue`, and reach it as `broker` says.

@@ -147,16 +147,28 @@ fn work_of(request: &RunRequest, command: &[OsString]) -> Result<Work, String> {
     };
 
     // Add the worker's options that follow from the list's options: `--csv` implies `--fields` unless another option
-    // sets the placeholders, and `-0` also applies to the persistent command of `--lines`.
+    // sets the placeholders, `-0` also applies to the persistent command of `--lines`, and a group is for the arguments
+    // unless `--stdin` is given.
     let format = within(&request.given, &[Scope::Format]);
-    let has_standard_placeholders = format
-        .iter()
-        .all(|option| is_one_of(option, &[Name::Stdin, Name::Output, Name::InternalFormat15]));
+    let has_standard_placeholders = format.iter().all(|option| {
+        is_one_of(
+            option,
+            &[
+                Name::Stdin,
+                Name::Xargs,
+                Name::Output,
+                Name::InternalFormat15,
+            ],
+        )
+    });
     if has(Name::Csv) && has_standard_placeholders {
         work.options.push(Name::Fields.flag());
     }
     if has(Name::Null) && has(Name::Lines) {
         work.options.push(Name::Null.flag());
+    }
+    if has(Name::Xargs) || (has(Name::Group) && !has(Name::Stdin)) {
+        work.options.push(Name::InternalGroups.flag());
     }
 
     work.check_transfer()?;
@@ -180,7 +192,7 @@ fn check_options(args: &JobArgs, request: &RunRequest, lists: usize) -> Result<(
         return Err(format!("{option} cannot be used with several lists"));
     }
 
-    if args.list.group.is_some() {
+    if args.list.group.is_some() || args.worker.command.takes_groups() {
         check_grouping(args)?;
     }
 
@@ -190,26 +202,15 @@ fn check_options(args: &JobArgs, request: &RunRequest, lists: usize) -> Result<(
     Ok(())
 }
 
-/// Fails if `-n` does not fit the other options.
+/// Fails if `-n` or `-X` does not fit the other options.
 fn check_grouping(args: &JobArgs) -> Result<(), String> {
-    let command = &args.worker.command;
-    if command.output().is_some() {
-        return Err(
-            "--output names a file for each input, so it cannot be used with -n".to_owned(),
-        );
+    if let Some(mistake) = args.worker.command.option_against_groups() {
+        return Err(mistake);
     }
-    if args.worker.transfers() {
+    if args.stdin_group().is_some() && args.list.csv.is_some() {
         return Err(
-            "--transfer sends the files of single inputs, so it cannot be used with -n, which makes groups of inputs"
-                .to_owned(),
+            "-n with --stdin makes groups of lines, so it cannot be used with --csv".to_owned(),
         );
-    }
-
-    if !command.forces_stdin() {
-        let tip = advice::tip("-X").unwrap_or_default();
-        return Err(format!(
-            "-n needs --stdin, because an argument holds one input; {tip}"
-        ));
     }
     Ok(())
 }

@@ -66,8 +66,10 @@ fn group_size(text: &str) -> Result<NonZeroU32, String> {
 pub fn normalized(mut options: Vec<GivenOption>) -> Vec<GivenOption> {
     let has_stdin = Name::Stdin.is_in(&options);
     let has_colsep = Name::Colsep.is_in(&options);
+    let has_single_inputs =
+        Name::Group.value(&options).is_some_and(|size| size == "1") && !has_stdin;
     options.retain(|option| {
-        let is_single = Name::Group.matches(option) && option.value() == "1" && !has_stdin;
+        let is_single = has_single_inputs && is_one_of(option, &[Name::Group, Name::Xargs]);
         let is_default = Name::Replace.matches(option) && option.value() == "{}" && has_colsep;
         !is_single && !is_default
     });

@@ -3,6 +3,7 @@
 use super::feed::OpenList;
 use super::output_check::OutputCheck;
 use super::review::Review;
+use super::selector::Memory;
 use crate::run::line::plan::Plan;
 use crate::run::reporting::outdated::Outdated;
 use std::env;
@@ -12,16 +13,15 @@ use wq_base::output::{Report, stdout_fault};
 use wq_base::{ExitCode, Fault, Kind, escape, stdio};
 use wq_files::output_file::{OutputSettings, Skip, Target};
 use wq_ledger::Ledger;
-use wq_ledger::matching::Matcher;
 use wq_sender::ListRecord;
 use wq_template::{CommandDisplay, Input};
 
-/// Prints the command of each input of `list` that would run, and reports the outdated inputs. `matcher`, `review` and
+/// Prints the command of each input of `list` that would run, and reports the outdated inputs. `memory`, `review` and
 /// `ledger` know what the job has done.
 pub fn print_commands(
     plan: &Plan,
     list: OpenList,
-    matcher: Matcher,
+    memory: Memory,
     review: &Review,
     ledger: &Ledger,
     report: &Report,
@@ -32,7 +32,7 @@ pub fn print_commands(
 
     let can_see_outputs = settings.is_some() && enter_workdir(plan);
     let outputs = OutputCheck::of_dry_run(&plan.args, can_see_outputs);
-    let feed = list.into_feed(matcher, review.clone(), outputs);
+    let feed = list.into_feed(memory, review.clone(), outputs);
 
     let mut outdated = Outdated::default();
     feed.preview(ledger, report, |record, skip| match (skip, &settings) {

@@ -2,7 +2,7 @@
 
 use super::output_check::OutputCheck;
 use super::review::Review;
-use super::selector::{Selector, prepend, refusal};
+use super::selector::{Memory, Selector, prepend, refusal};
 use super::sink::LedgerSink;
 use crate::consume::CommandArgs;
 use crate::run::line::advice::WORDS_TIP;
@@ -15,7 +15,6 @@ use wq_base::output::{Report, Verbosity};
 use wq_base::{Fault, Kind};
 use wq_files::output_file::Skip;
 use wq_job::store::Job;
-use wq_ledger::matching::Matcher;
 use wq_ledger::{DigestFile, Ledger, MAX_DIGESTS, Order};
 use wq_sender::{Filter, Filtered, List, ListConfig, ListRecord, Lookahead};
 
@@ -98,12 +97,12 @@ impl OpenList {
 
     /// Turns the input list into a `Feed`, which numbers the inputs and leaves out the finished ones. If `sample` has
     /// read inputs ahead, call [`Feed::read_ahead`] or [`Feed::preview`] next, because any other use would lose them.
-    pub fn into_feed(self, matcher: Matcher, review: Review, outputs: Option<OutputCheck>) -> Feed {
+    pub fn into_feed(self, memory: Memory, review: Review, outputs: Option<OutputCheck>) -> Feed {
         Feed {
             list: self.list,
             peeked: self.peeked,
-            inputs_before: matcher.inputs(),
-            selector: Selector::new(matcher, review, outputs),
+            inputs_before: memory.matcher.inputs(),
+            selector: Selector::new(memory, review, outputs),
             started: Instant::now(),
             content: Content::Empty,
             ahead: VecDeque::new(),
@@ -209,7 +208,7 @@ impl Feed {
         while lookahead == Lookahead::Allowed {
             let records = self.read(report)?;
             if records.is_none() {
-                lookahead = Lookahead::Over;
+                lookahead = Lookahead::Ended;
             }
 
             let mut records = records.unwrap_or_default();
@@ -221,8 +220,7 @@ impl Feed {
                 show(record, self.selector.skip(record))?;
             }
 
-            self.selector.matcher.take_new();
-            self.selector.matcher.take_removed();
+            self.selector.discard_unsaved();
         }
         Ok(())
     }
@@ -244,7 +242,7 @@ impl Feed {
     /// Stores the hashes of the inputs that are new to `job`. Call this if the input list is not sent because all its
     /// inputs are done ([`Content::Done`]). Such a list can still have new inputs, if other jobs have done them.
     pub fn record_digests(&mut self, job: &Job) -> Result<(), Fault> {
-        self.selector.save_claims(job)?;
+        self.selector.save(job, self.inputs_before)?;
 
         let new = self.selector.matcher.take_new();
         if new.is_empty() {
@@ -275,11 +273,15 @@ impl Feed {
         if command.display()?.contains_body() {
             self.list.pass_as_arguments();
         }
+        if let Some(grouper) = &self.selector.grouper {
+            self.list.pass_as_groups(grouper.max_inputs());
+        }
 
         let input_count = Arc::new(AtomicU64::new(self.inputs_before));
         let mut recorder = Recorder {
             job: job.clone(),
             digests,
+            inputs_before: self.inputs_before,
             input_count: Arc::clone(&input_count),
             sink,
         };
@@ -294,13 +296,17 @@ impl Feed {
         } = self;
         let filter = move |records: &mut VecDeque<ListRecord>, lookahead| {
             selector.select(records, lookahead, &report)?;
-            if selector.is_holding() {
+            if selector.awaits_outputs() {
                 return Ok(Filtered::Held);
             }
 
             prepend(&mut ahead, records);
             recorder.record(records, &mut selector, &report)?;
-            Ok(Filtered::Passed)
+            Ok(if selector.is_holding() {
+                Filtered::Held
+            } else {
+                Filtered::Passed
+            })
         };
         Ok((list, Box::new(filter), input_count))
     }
@@ -310,6 +316,7 @@ impl Feed {
 struct Recorder {
     job: Job,
     digests: DigestFile,
+    inputs_before: u64,
     input_count: Arc<AtomicU64>,
     sink: LedgerSink,
 }
@@ -322,7 +329,7 @@ impl Recorder {
         selector: &mut Selector,
         report: &Report,
     ) -> Result<(), Fault> {
-        selector.save_claims(&self.job)?;
+        selector.save(&self.job, self.inputs_before)?;
         let appended = self.digests.append(&selector.matcher.take_new());
         appended.map_err(|error| self.job.cannot_write(&error))?;
 

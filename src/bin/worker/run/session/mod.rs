@@ -7,7 +7,7 @@
 //!   commands of added workers meanwhile.
 //!   `outdated_job` stops a call if what the job has done no longer holds.
 //! - The `selector` decides which inputs of a list need a task. It asks the `review` of their files, and the `output_check`.
-//!   If none does, the call ends `without_broker`.
+//!   With `-n` or `-X`, it joins them into `groups`. If no input needs a task, the call ends `without_broker`.
 //! - In a session, the `workers` run while `sending` publishes the `feed`. `sink` carries out the ledger's decisions, and
 //!   `halting` decides when `--halt` applies. The `conclusion` gathers the facts from which the `ending` chooses the
 //!   exit code. A `dry_run` only prints the commands.
@@ -17,6 +17,7 @@ mod conclusion;
 mod dry_run;
 mod ending;
 mod feed;
+mod groups;
 mod halting;
 mod later_list;
 pub(super) mod long_form;

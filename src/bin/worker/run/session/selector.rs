@@ -1,9 +1,11 @@
 //! Decides which inputs of a list need a task: those that have not succeeded, unless their output makes a task needless.
 
+use super::groups::Grouper;
 use super::output_check::OutputCheck;
 use super::partial_files::PartialFiles;
 use super::review::Review;
 use super::sink::LedgerSink;
+use crate::run::line::plan::Plan;
 use std::collections::VecDeque;
 use std::mem;
 use wq_base::output::Report;
@@ -14,9 +16,26 @@ use wq_ledger::Ledger;
 use wq_ledger::matching::{Matcher, Mismatch};
 use wq_sender::{Filtered, ListRecord, Lookahead};
 
+/// Recognizes the inputs that a job has had before.
+pub struct Memory {
+    pub matcher: Matcher,
+    /// `None` unless the command takes groups of arguments. The matcher then sees only these groups.
+    pub grouper: Option<Grouper>,
+}
+
+impl Memory {
+    pub fn of_new_job(plan: &Plan) -> Result<Self, Fault> {
+        Ok(Self {
+            matcher: Matcher::default(),
+            grouper: Grouper::of(plan)?,
+        })
+    }
+}
+
 pub struct Selector {
     partial_files: PartialFiles,
     pub matcher: Matcher,
+    pub grouper: Option<Grouper>,
     pub review: Review,
     pub outputs: Option<OutputCheck>,
     /// The records whose outputs cannot be claimed before more of the list is known.
@@ -24,10 +43,11 @@ pub struct Selector {
 }
 
 impl Selector {
-    pub fn new(matcher: Matcher, review: Review, outputs: Option<OutputCheck>) -> Self {
+    pub fn new(memory: Memory, review: Review, outputs: Option<OutputCheck>) -> Self {
         Self {
             partial_files: PartialFiles::default(),
-            matcher,
+            matcher: memory.matcher,
+            grouper: memory.grouper,
             review,
             outputs,
             held: VecDeque::new(),
@@ -45,11 +65,14 @@ impl Selector {
         self.partial_files.leave_out(records, report);
         let count = records.len();
 
-        let mut observer = self.review.observer(records);
-        self.matcher
-            .assign(records, &mut observer)
-            .map_err(refusal)?;
-        drop(observer);
+        if let Some(grouper) = &mut self.grouper {
+            grouper.regroup(records, lookahead, &mut self.matcher, &self.review);
+        } else {
+            let mut observer = self.review.observer(records);
+            self.matcher
+                .assign(records, &mut observer)
+                .map_err(refusal)?;
+        }
 
         if let Some(outputs) = &mut self.outputs {
             prepend(&mut self.held, records);
@@ -61,6 +84,11 @@ impl Selector {
     }
 
     pub fn is_holding(&self) -> bool {
+        self.awaits_outputs() || self.grouper.as_ref().is_some_and(Grouper::is_holding)
+    }
+
+    /// Whether no record may be sent until more outputs are known.
+    pub fn awaits_outputs(&self) -> bool {
         !self.held.is_empty()
     }
 
@@ -78,11 +106,25 @@ impl Selector {
         self.is_open(record, ledger) && self.skip(record).is_none()
     }
 
-    /// Stores with `job` which input owns which output.
-    pub fn save_claims(&mut self, job: &Job) -> Result<(), Fault> {
-        self.outputs
-            .as_mut()
-            .map_or(Ok(()), |check| check.outputs.save(job))
+    /// Stores with `job` which input owns which output, and which inputs each group has. The job had `inputs_before` positions
+    /// before this list.
+    pub fn save(&mut self, job: &Job, inputs_before: u64) -> Result<(), Fault> {
+        if let Some(check) = &mut self.outputs {
+            check.outputs.save(job)?;
+        }
+        if let Some(grouper) = &mut self.grouper {
+            grouper.save(job, inputs_before)?;
+        }
+        Ok(())
+    }
+
+    /// Forgets what a run would have to store.
+    pub fn discard_unsaved(&mut self) {
+        self.matcher.take_new();
+        self.matcher.take_removed();
+        if let Some(grouper) = &mut self.grouper {
+            grouper.discard_unsaved();
+        }
     }
 
     /// Records the selected `records` in `sink`, and leaves only those that need a task.

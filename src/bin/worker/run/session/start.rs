@@ -5,6 +5,7 @@ use super::feed::{Content, Feed, OpenList};
 use super::name_reuse::{free_name, predecessor, take_over_name};
 use super::output_check::OutputCheck;
 use super::review::Review;
+use super::selector::Memory;
 use super::signals::Signals;
 use super::without_broker::IdleJob;
 use super::{Origin, Session};
@@ -32,7 +33,6 @@ use wq_job::record::transition::Transition;
 use wq_job::record::{Record, is_inside_task};
 use wq_job::store::lock::LineLock;
 use wq_job::store::{Job, Lock};
-use wq_ledger::matching::Matcher;
 use wq_ledger::{Ledger, Order};
 use wq_observer::observe::Leftovers;
 use wq_options::name::Name;
@@ -70,14 +70,15 @@ pub fn start(
     };
 
     let review = Review::new(&record, &plan.args.worker.command);
+    let memory = Memory::of_new_job(&plan)?;
     let list = OpenList::open(list, request.output.keeps_order, report)?;
     if request.is_dry_run {
         let ledger = Ledger::new(Order::AsFinished);
-        return print_commands(&plan, list, Matcher::default(), &review, &ledger, report);
+        return print_commands(&plan, list, memory, &review, &ledger, report);
     }
 
     let outputs = OutputCheck::of_run(&plan.work, &plan.args);
-    let feed = list.into_feed(Matcher::default(), review, outputs);
+    let feed = list.into_feed(memory, review, outputs);
     let name = request.name.clone();
     let new = NewJob {
         name: name.as_ref(),

@@ -3,7 +3,7 @@
 use super::CommandArgs;
 use wq_files::output_file::ExtraFiles;
 use wq_template::{
-    ScriptMistake, literal_placeholder_hints, script_mistake, unreplaced_out_warning,
+    ScriptMistake, group_mistake, literal_placeholder_hints, script_mistake, unreplaced_out_warning,
 };
 
 impl CommandArgs {
@@ -20,9 +20,45 @@ impl CommandArgs {
 
     /// Returns a usage error that clap cannot detect, if these options have such an error.
     pub fn mistake(&self) -> Option<String> {
-        self.transfer_mistake()
+        self.group_mistake()
+            .or_else(|| self.transfer_mistake())
             .or_else(|| self.output_mistake())
             .or_else(|| self.command_mistake())
+    }
+
+    /// Returns the usage error in a command that takes groups as arguments, if any.
+    fn group_mistake(&self) -> Option<String> {
+        if !self.takes_groups() {
+            return None;
+        }
+        if let Some(mistake) = self.option_against_groups() {
+            return Some(mistake);
+        }
+
+        let words = [self.command.get(..1)?, &self.arguments()].concat();
+        let mistake = group_mistake(&words, self.shell, &self.syntax());
+        if mistake.is_none() && self.line().is_ok() && !self.has_input_as_argument() {
+            return Some("with -n or -X, COMMAND needs {} for the inputs; to give it a group on stdin, use -n with --stdin".to_owned());
+        }
+        mistake
+    }
+
+    /// Returns the usage error if an option rules out the groups of `-n` or `-X`.
+    pub fn option_against_groups(&self) -> Option<String> {
+        let reason = if self.output.is_some() {
+            "--output names a file for each input"
+        } else if self.transfer {
+            "--transfer sends the files of single inputs"
+        } else if self.is_persistent() {
+            "a command of --lines or --json-lines takes one input at a time"
+        } else if self.stdin && self.xargs {
+            return Some(
+                "-X passes a group as arguments, so it cannot be used with --stdin".to_owned(),
+            );
+        } else {
+            return None;
+        };
+        Some(format!("{reason}, so it cannot be used with -n or -X"))
     }
 
     fn transfer_mistake(&self) -> Option<String> {

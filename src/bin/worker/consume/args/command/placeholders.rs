@@ -49,6 +49,15 @@ impl CommandArgs {
         Some(self.replace.as_deref().unwrap_or("{}"))
     }
 
+    /// Returns the words after the program. Under `-X`, they get the placeholder that they lack.
+    pub(super) fn arguments(&self) -> Vec<OsString> {
+        let mut arguments = self.command.get(1..).unwrap_or_default().to_vec();
+        if self.xargs {
+            arguments.extend(self.missing_placeholder().map(OsString::from));
+        }
+        arguments
+    }
+
     /// Whether `{}` stands for the whole row of `--colsep`, so that the command gets all columns as one word.
     pub fn has_whole_row(&self) -> bool {
         matches!(self.syntax_of_options(), Syntax::Columns { .. })
@@ -73,7 +82,12 @@ impl CommandArgs {
             Evaluation::Refused
         };
         let text = self.command.join(" ".as_ref());
-        Line::compile(text.as_encoded_bytes(), &self.syntax(), evaluation).map(Some)
+        let line = Line::compile(text.as_encoded_bytes(), &self.syntax(), evaluation)?;
+
+        if self.takes_groups() {
+            return line.for_groups().map(Some);
+        }
+        Ok(Some(line))
     }
 
     pub(super) fn syntax(&self) -> Syntax {

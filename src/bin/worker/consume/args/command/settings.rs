@@ -14,7 +14,7 @@ use wq_template::{Arguments, CommandDisplay, OutputTemplate};
 impl CommandArgs {
     /// Builds the settings of the command. Returns `None` if the user gave no command.
     pub fn config(&self, common: &Common) -> Result<Option<CommandConfig>, Fault> {
-        let Some((program, arguments)) = self.command.split_first() else {
+        let Some(program) = self.command.first() else {
             return Ok(None);
         };
 
@@ -27,7 +27,7 @@ impl CommandArgs {
 
         Ok(Some(CommandConfig {
             program: program.clone(),
-            arguments: arguments.to_vec(),
+            arguments: self.arguments(),
             line,
             is_for_run: false,
             has_summary: false,
@@ -38,6 +38,7 @@ impl CommandArgs {
                 None => Mode::OneShot {
                     syntax: self.syntax(),
                     force_stdin: self.stdin,
+                    takes_groups: self.takes_groups(),
                 },
             },
             allows_body_as_code: self.body_as_code,
@@ -122,14 +123,14 @@ impl CommandArgs {
     pub fn display(&self) -> Result<CommandDisplay, Fault> {
         let line = self.line().map_err(usage_fault)?;
         let syntax = self.syntax();
-        let arguments = self.command.get(1..).unwrap_or_default();
 
         Ok(CommandDisplay {
             program: self.command.first().filter(|_| line.is_none()).cloned(),
             arguments: match line {
                 Some(line) => Arguments::of_line(line, &syntax),
-                None => Arguments::parse(arguments, &syntax),
+                None => Arguments::parse(&self.arguments(), &syntax),
             },
+            takes_groups: self.takes_groups(),
         })
     }
 }

@@ -8,14 +8,17 @@ use crate::run::client::BrokerClient;
 use crate::run::reporting::joblog;
 use crate::run::session::dry_run::print_commands;
 use crate::run::session::feed::Content;
+use crate::run::session::groups::Grouper;
 use crate::run::session::later_list::LaterList;
 use crate::run::session::output_check::OutputCheck;
 use crate::run::session::review::Review;
+use crate::run::session::selector::Memory;
 use std::path::PathBuf;
 use wq_admin as admin;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, interrupt_handle, private_broker};
 use wq_job::broker::with_connection;
+use wq_job::progress::other_jobs::memberships;
 use wq_job::record::End;
 use wq_job::store::{Job, Lock};
 use wq_job::{destination, power_cut};
@@ -54,8 +57,14 @@ impl Call<'_> {
             .collect();
         let earlier = self.earlier_work(&job, &consulted_jobs, &mut ledger, &mut list, report)?;
 
-        let mut matcher = job.matcher(&ledger)?;
-        matcher.inherit(earlier.verdicts.inherited);
+        let mut memory = Memory {
+            matcher: job.matcher(&ledger)?,
+            grouper: Grouper::of(&self.plan)?,
+        };
+        match &mut memory.grouper {
+            Some(grouper) => grouper.resume(memberships(&earlier.credited, &job, &ledger)?),
+            None => memory.matcher.inherit(earlier.verdicts.inherited),
+        }
         let review = Review::since(
             &job,
             &consulted_jobs,
@@ -65,14 +74,14 @@ impl Call<'_> {
 
         // Only a dry run has no lock.
         let Some(lock) = lock else {
-            return print_commands(&self.plan, list, matcher, &review, &ledger, report);
+            return print_commands(&self.plan, list, memory, &review, &ledger, report);
         };
 
         let mut outputs = OutputCheck::of_run(&self.plan.work, &self.plan.args);
         if let Some(check) = &mut outputs {
             check.outputs.restore(&job, &ledger)?;
         }
-        let mut feed = list.into_feed(matcher, review, outputs);
+        let mut feed = list.into_feed(memory, review, outputs);
 
         // Decide from the start of the list whether anything must be sent.
         let content = feed.read_ahead(&ledger, report)?;

@@ -8,14 +8,16 @@ use std::collections::HashSet;
 use wq_base::outdated::{Cause, Resolution};
 use wq_base::output::Report;
 use wq_base::{Fault, Kind};
-use wq_job::progress::other_jobs::merge;
+use wq_job::progress::other_jobs::{memberships, merge};
 use wq_job::store::Job;
-use wq_ledger::matching::{Digest, digest_of};
+use wq_ledger::matching::{Digest, Grouping, digest_of};
 use wq_ledger::merging::Verdicts;
 use wq_ledger::{Entry, Ledger};
 use wq_options::name::Name;
 
-pub struct EarlierWork {
+pub struct EarlierWork<'a> {
+    /// The jobs whose successes count, the latest first.
+    pub credited: Vec<&'a Job>,
     /// The corrections to the job's ledger, and the inputs that only other jobs have done.
     pub verdicts: Verdicts,
     pub has_lost_stdout: bool,
@@ -24,14 +26,14 @@ pub struct EarlierWork {
 impl Call<'_> {
     /// Corrects `ledger`, which belongs to `job`, with the outcomes of the other `consulted` jobs and with the user's decision
     /// about outdated work. Fails if that decision is missing.
-    pub(super) fn earlier_work(
+    pub(super) fn earlier_work<'a>(
         &self,
         job: &Job,
-        consulted: &[&Job],
+        consulted: &[&'a Job],
         ledger: &mut Ledger,
         list: &mut OpenList,
         report: &Report,
-    ) -> Result<EarlierWork, Fault> {
+    ) -> Result<EarlierWork<'a>, Fault> {
         let of_job = Finding::of(job, &self.line, ledger.totals())?;
         let has_lost_stdout = of_job
             .as_ref()
@@ -47,55 +49,59 @@ impl Call<'_> {
             }
         }
 
-        let mut verdicts = self.merge_others(job, consulted, ledger, list, report)?;
+        let credited = self.credited_jobs(job, consulted, ledger, list, report)?;
+        let mut verdicts = merge_for(job, &credited, ledger)?;
         verdicts
             .entries
             .iter()
             .for_each(|entry| ledger.apply(entry));
         verdicts.entries.splice(..0, entries);
         Ok(EarlierWork {
+            credited,
             verdicts,
             has_lost_stdout,
         })
     }
 
-    /// Returns what the other `consulted` jobs change for `job`. What they have done with another value of a variable is
-    /// outdated, if the start of the `list` has it.
-    fn merge_others(
+    /// Returns those of the `consulted` jobs whose successes count for `job`. What the other jobs have done with another value
+    /// of a variable is outdated, if the start of the `list` has it.
+    fn credited_jobs<'a>(
         &self,
         job: &Job,
-        consulted: &[&Job],
+        consulted: &[&'a Job],
         ledger: &Ledger,
         list: &mut OpenList,
         report: &Report,
-    ) -> Result<Verdicts, Fault> {
-        let all = merge_for(job, consulted, ledger)?;
-
+    ) -> Result<Vec<&'a Job>, Fault> {
         let changed_variable = |other: &&Job| {
             let variable = self.line.needs.changed_since(&other.record.needs);
             variable.filter(|_| other.path() != job.path())
         };
         let Some(variable) = consulted.iter().find_map(changed_variable) else {
-            return Ok(all);
+            return Ok(consulted.to_vec());
         };
 
         let mut with_same_values = consulted.to_vec();
         with_same_values.retain(|other| changed_variable(other).is_none());
-        let current = merge_for(job, &with_same_values, ledger)?;
 
-        let listed = list
-            .sample(report)?
-            .0
+        let (sample, _) = list.sample(report)?;
+        let listed = sample
             .iter()
             .map(|record| digest_of(&record.body))
             .collect();
+        let of_all = count_successes(job, consulted, ledger, &listed)?;
         let count =
-            count_successes(&all, &listed).saturating_sub(count_successes(&current, &listed));
+            of_all.saturating_sub(count_successes(job, &with_same_values, ledger, &listed)?);
+
         let is_accepted = match count {
             0 => Cause::Variable.resolve(self.plan.args.worker.command.changed) != Resolution::Run,
             _ => !self.must_run_again(&Finding::new(Cause::Variable, variable, count), job)?,
         };
-        Ok(if is_accepted { all } else { current })
+        Ok(if is_accepted {
+            consulted.to_vec()
+        } else {
+            with_same_values
+        })
     }
 
     /// Returns whether the inputs of `finding` run again or are accepted. Fails if the user has not decided.
@@ -120,12 +126,31 @@ impl Call<'_> {
 }
 
 fn merge_for(job: &Job, jobs: &[&Job], ledger: &Ledger) -> Result<Verdicts, Fault> {
+    // Groups of arguments are compared by their members.
+    if job.record.grouping() == Grouping::Arguments {
+        return Ok(Verdicts::default());
+    }
+
     let place = jobs.iter().position(|other| other.path() == job.path());
     merge(jobs, place.unwrap_or(0), ledger)
 }
 
-/// Counts the successes that `verdicts` bring for the job's own inputs and for the `listed` ones.
-fn count_successes(verdicts: &Verdicts, listed: &HashSet<Digest>) -> u64 {
+/// Counts the successes that `jobs` bring for the inputs of `job` and for the `listed` ones.
+fn count_successes(
+    job: &Job,
+    jobs: &[&Job],
+    ledger: &Ledger,
+    listed: &HashSet<Digest>,
+) -> Result<u64, Fault> {
+    if job.record.grouping() == Grouping::Arguments {
+        let mut memberships = memberships(jobs, job, ledger)?;
+        let done = listed
+            .iter()
+            .filter(|digest| memberships.claim(digest).is_success());
+        return Ok(done.count() as u64);
+    }
+
+    let verdicts = merge_for(job, jobs, ledger)?;
     let own = verdicts
         .entries
         .iter()
@@ -134,5 +159,5 @@ fn count_successes(verdicts: &Verdicts, listed: &HashSet<Digest>) -> u64 {
         .inherited
         .iter()
         .filter(|digest| listed.contains(*digest));
-    (own.count() + inherited.count()) as u64
+    Ok((own.count() + inherited.count()) as u64)
 }

@@ -10,10 +10,9 @@ use wq_base::Fault;
 use wq_base::output::Report;
 use wq_job::lookup;
 use wq_job::record::Record;
-use wq_job::record::source::Source;
 use wq_job::record::word::Word;
 use wq_job::store::{Job, Lock};
-use wq_ledger::matching::{Digest, Match, Success, digest_of};
+use wq_ledger::matching::{Digest, Grouping, Match, Success, digest_of};
 use wq_ledger::{DigestFile, Ledger, Order};
 use wq_sender::ListRecord;
 use wq_sender::joblog::has_content;
@@ -43,7 +42,7 @@ impl Gathered {
         gathered.facts.line = LineFacts {
             is_named: call.name.is_some(),
             lacks_command: !call.request.has_command(),
-            group: group(&call.line),
+            grouping: call.line.grouping(),
             has_used_joblog: used_joblog.is_some(),
             has_unseen_inputs: false,
         };
@@ -188,7 +187,7 @@ impl Gathered {
             }
 
             // Count the inputs that the job shares with the sample.
-            job_facts.listed = if job_facts.group.is_some() {
+            job_facts.listed = if matches!(job_facts.grouping, Grouping::Stdin(_)) {
                 count_groups(job, sample.clone())?
             } else {
                 count_inputs(job, digests.clone())?
@@ -217,7 +216,7 @@ impl Gathered {
 /// Returns how many of the inputs with the digests in `sample` are inputs of `job`.
 fn count_inputs(job: &Job, mut sample: HashSet<Digest>) -> Result<usize, Fault> {
     // Removing each match counts a repeated input only once.
-    job.read_digests(|stored| stored.filter(|digest| sample.remove(digest)).count())
+    job.read_input_digests(|stored| stored.filter(|digest| sample.remove(digest)).count())
 }
 
 /// Returns how many of the inputs of `job`, which are groups of lines (`-n`), are repeated at the start of `sample`.
@@ -248,14 +247,10 @@ fn describe(job: &Job, call: &Call, joblog: Option<&Path>) -> JobFacts {
             Some(_) => Memory::TooLong,
         },
         has_ended: record.end.is_some(),
-        group: group(record),
+        grouping: record.grouping(),
         owns_joblog: joblog.is_some_and(|path| owns_joblog(record, path, &call.line)),
         ..JobFacts::default()
     }
-}
-
-pub fn group(record: &Record) -> Option<u32> {
-    record.source.as_ref().and_then(Source::group)
 }
 
 /// Whether the job of `record` has written the `--joblog` file at `path`. `line` describes the current invocation. If

@@ -2,7 +2,6 @@
 
 use super::Call;
 use super::decision::Refusal;
-use super::gather::group;
 use crate::run::session::feed::too_long;
 use std::path::Path;
 use wq_base::{Fault, Kind, counted};
@@ -12,6 +11,7 @@ use wq_job::record::word::{Word, display};
 use wq_job::store::Job;
 use wq_job::store::lock::separate_job_tip;
 use wq_ledger::Totals;
+use wq_ledger::matching::Grouping;
 use wq_queue::queues::QueueName;
 
 /// Builds the error for `refusal`, whose index refers to `jobs`.
@@ -21,10 +21,13 @@ pub fn refusal(refusal: Refusal, jobs: &[Job], call: &Call) -> Fault {
         Refusal::NoDigests(index) => return no_digests(&jobs[index], call.broker),
         Refusal::OtherGroups(index) => {
             let Job { name, record, .. } = &jobs[index];
-            let size = group(record).map_or("no -n".to_owned(), |size| format!("-n {size}"));
+            let grouping = match record.grouping() {
+                Grouping::None => "neither -n nor -X".to_owned(),
+                Grouping::Stdin(size) => format!("-n {size} with --stdin"),
+                Grouping::Arguments => "-n or -X without --stdin".to_owned(),
+            };
             format!(
-                "job {name} has {size}, and a different -n would form other groups, so finished lines would run \
-                again"
+                "job {name} has {grouping}, and this line would form other groups, so finished inputs would run again"
             )
         }
         Refusal::MissingCommand(index) => {

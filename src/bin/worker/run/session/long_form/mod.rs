@@ -17,6 +17,7 @@ use super::dry_run::print_commands;
 use super::feed::Content;
 use super::output_check::OutputCheck;
 use super::review::Review;
+use super::selector::Memory;
 use super::{resume, start};
 use crate::run::client::BrokerClient;
 use crate::run::line::plan::Plan;
@@ -30,7 +31,6 @@ use wq_job::broker::Broker;
 use wq_job::lookup;
 use wq_job::record::Record;
 use wq_job::store::lock::LineLock;
-use wq_ledger::matching::Matcher;
 use wq_ledger::{Ledger, Order};
 use wq_queue::queues::QueueName;
 use wq_sender::ListConfig;
@@ -144,21 +144,15 @@ impl Call<'_> {
     ) -> anyhow::Result<ExitCode> {
         gathered.unlock();
         let review = Review::new(&self.line, &self.plan.args.worker.command);
+        let memory = Memory::of_new_job(&self.plan)?;
         let list = gathered.take_or_open_list(&self, report)?;
         let ledger = Ledger::new(Order::AsFinished);
         if self.request.is_dry_run {
-            return print_commands(
-                &self.plan,
-                list,
-                Matcher::default(),
-                &review,
-                &ledger,
-                report,
-            );
+            return print_commands(&self.plan, list, memory, &review, &ledger, report);
         }
 
         let outputs = OutputCheck::of_run(&self.plan.work, &self.plan.args);
-        let mut feed = list.into_feed(Matcher::default(), review, outputs);
+        let mut feed = list.into_feed(memory, review, outputs);
         if feed.read_ahead(&ledger, report)? == Content::Empty {
             report.note("the list is empty");
             return Ok(ExitCode::DONE);

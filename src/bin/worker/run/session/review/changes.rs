@@ -107,8 +107,13 @@ impl Changes {
 
     /// Prepares for the success of `record`, which is about to be sent.
     pub fn await_success(&mut self, record: &ListRecord) {
+        let inputs = self.files.inputs(&record.body).into_iter();
+        let files: Vec<_> = inputs
+            .flat_map(|input| self.unshared_files(input))
+            .collect();
+
         let mut names = Vec::new();
-        for (name, state) in self.unshared_files(&record.body) {
+        for (name, state) in files {
             // A skipped input further down the list may name the same file, which this input's command may edit by then.
             let hash = NameHash::of(&name);
             if self
@@ -132,7 +137,10 @@ impl Changes {
     /// Stores the fingerprints of the files of the input at `position`, as its command has left them. An input that an
     /// earlier call has sent is known only by its `body`.
     pub fn on_success(&mut self, position: u64, body: Option<&[u8]>) {
-        let named = || Some(self.files.names(body?).collect());
+        let named = || {
+            let inputs = self.files.inputs(body?).into_iter();
+            Some(inputs.flat_map(|input| self.files.names(input)).collect())
+        };
         for name in self
             .unfinished
             .remove(&position)
@@ -146,11 +154,7 @@ impl Changes {
                 .get(hash)
                 .is_some_and(|earlier| earlier != Fingerprint::SHARED)
             {
-                let state = self.files.state(&name);
-                self.fingerprints.set(
-                    hash,
-                    state.map_or(Fingerprint::ABSENT, |state| state.fingerprint()),
-                );
+                self.fingerprints.set(hash, self.files.fingerprint(&name));
             }
         }
         self.fingerprints.flush();

@@ -57,6 +57,14 @@ pub struct FileState {
 impl FileState {
     /// Returns the file's fingerprint, for which a small file is read.
     pub fn fingerprint(&self) -> Fingerprint {
+        let mut fingerprint = self.fingerprint_without_content();
+        if self.metadata.is_file() {
+            fingerprint.content = content_digest(&self.path, self.metadata.len()).unwrap_or(0);
+        }
+        fingerprint
+    }
+
+    pub fn fingerprint_without_content(&self) -> Fingerprint {
         if !self.metadata.is_file() {
             return Fingerprint::NO_REGULAR_FILE;
         }
@@ -64,7 +72,7 @@ impl FileState {
         Fingerprint {
             version: self.version(),
             inode: self.inode(),
-            content: content_digest(&self.path, self.metadata.len()).unwrap_or(0),
+            content: 0,
         }
     }
 

@@ -1,11 +1,12 @@
 //! Finds and examines the files that an input names.
 
-use super::file_state::FileState;
+use super::file_state::{FileState, Fingerprint};
 use crate::consume::CommandArgs;
 use std::fs::File;
 use std::path::{Path, PathBuf};
+use wq_base::group::split_group;
 use wq_job::record::Record;
-use wq_job::record::source::Source;
+use wq_ledger::matching::Grouping;
 use wq_template::{OutputTemplate, Syntax};
 
 /// If this many lines at its start name no file, a group counts as data, and its other lines are not looked up.
@@ -14,8 +15,9 @@ const MAX_MISSES_IN_GROUP: usize = 8;
 pub struct InputFiles {
     /// The commands' working directory, or `None` if it is a relative `--workdir` on the remote hosts.
     base: Option<PathBuf>,
-    /// Whether each input is a group of lines (`-n`).
-    has_groups: bool,
+    grouping: Grouping,
+    /// Whether the job was started with `--resume`, and is thus likely to be continued.
+    keeps_ledger: bool,
     has_hosts: bool,
     syntax: Syntax,
     output: Option<OutputTemplate>,
@@ -30,10 +32,37 @@ impl InputFiles {
 
         Self {
             base,
-            has_groups: line.source.as_ref().and_then(Source::group).is_some(),
+            grouping: line.grouping(),
+            keeps_ledger: line.keeps_ledger,
             has_hosts: line.work().has_hosts(),
             output: command.output(),
             syntax: command.input_syntax(),
+        }
+    }
+
+    fn has_groups_of_lines(&self) -> bool {
+        matches!(self.grouping, Grouping::Stdin(_))
+    }
+
+    /// Returns the inputs of the task `body`. Those of a group of arguments are reviewed one by one.
+    pub fn inputs<'a>(&self, body: &'a [u8]) -> Vec<&'a [u8]> {
+        match self.grouping {
+            Grouping::Arguments => split_group(body),
+            Grouping::None | Grouping::Stdin(_) => vec![body],
+        }
+    }
+
+    /// Returns the fingerprint of the file `name`, as a command has left it.
+    pub fn fingerprint(&self, name: &Path) -> Fingerprint {
+        let Some(state) = self.state(name) else {
+            return Fingerprint::ABSENT;
+        };
+
+        // Reading the files of a group may take far longer than its command.
+        if self.grouping == Grouping::Arguments && !self.keeps_ledger {
+            state.fingerprint_without_content()
+        } else {
+            state.fingerprint()
         }
     }
 
@@ -51,7 +80,11 @@ impl InputFiles {
 
     /// Returns the values of the input `body` that may name files: the input, its columns, or the lines of a group.
     pub fn names(&self, body: &[u8]) -> impl Iterator<Item = PathBuf> {
-        let terminator = if self.has_groups { body.last() } else { None };
+        let terminator = if self.has_groups_of_lines() {
+            body.last()
+        } else {
+            None
+        };
         let lines = body.split(move |byte| Some(byte) == terminator);
         lines.flat_map(|line| self.syntax.named_paths(line))
     }
@@ -65,7 +98,7 @@ impl InputFiles {
                 Some(state) => files.push((name, state)),
                 None => misses += 1,
             }
-            if self.has_groups && files.is_empty() && misses == MAX_MISSES_IN_GROUP {
+            if self.has_groups_of_lines() && files.is_empty() && misses == MAX_MISSES_IN_GROUP {
                 break;
             }
         }

@@ -2,6 +2,7 @@
 
 use crate::run::session::feed::Content;
 use std::cmp::Reverse;
+use wq_ledger::matching::Grouping;
 
 /// The facts that decide whether `--resume COMMAND` starts a job, continues a job, or is refused. Every job index in
 /// this module refers to `jobs`.
@@ -17,8 +18,7 @@ pub struct LineFacts {
     pub is_named: bool,
     /// Whether no command was given, so that each input would itself be run as a command.
     pub lacks_command: bool,
-    /// The value of `-n`, the maximum number of lines that are grouped into one input.
-    pub group: Option<u32>,
+    pub grouping: Grouping,
     /// Whether `--joblog` names a file that is not empty.
     pub has_used_joblog: bool,
     /// Whether the input list has more inputs than the sample that was compared with the stored jobs.
@@ -44,7 +44,7 @@ pub struct JobFacts {
     pub memory: Memory,
     pub has_ended: bool,
     pub is_running: bool,
-    pub group: Option<u32>,
+    pub grouping: Grouping,
     /// Whether the job has written the file that this invocation's `--joblog` names.
     pub owns_joblog: bool,
 }
@@ -184,7 +184,7 @@ fn check_can_continue(facts: &Facts, index: usize) -> Result<(), Refusal> {
         Err(Refusal::Running(index))
     } else if job.memory != Memory::Digests {
         Err(Refusal::NoDigests(index))
-    } else if job.group != facts.line.group {
+    } else if job.grouping != facts.line.grouping {
         Err(Refusal::OtherGroups(index))
     } else {
         Ok(())

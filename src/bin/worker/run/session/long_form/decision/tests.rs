@@ -10,7 +10,7 @@ fn facts(line: &str, jobs: &str) -> Facts {
         line: LineFacts {
             is_named: has("named"),
             lacks_command: has("no-command"),
-            group: None,
+            grouping: Grouping::None,
             has_used_joblog: has("joblog"),
             has_unseen_inputs: has("pipe"),
         },
@@ -35,7 +35,7 @@ fn job((description, started_ms): (&str, u64)) -> JobFacts {
             "held" => job.holds_output = true,
             "0.5.0" => job.memory = Memory::EarlierRelease,
             "too-long" => job.memory = Memory::TooLong,
-            "groups" => job.group = Some(2),
+            "groups" => job.grouping = Grouping::Stdin(2),
             "joblog" => job.owns_joblog = true,
             "other-command" => (job.is_of_line, job.has_same_command) = (false, false),
             "not-named" => job.is_of_line = false,

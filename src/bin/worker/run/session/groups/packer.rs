@@ -1,0 +1,181 @@
+//! Decides where one group of arguments ends and the next begins. No I/O.
+
+use crate::run::line::plan::Plan;
+use std::collections::VecDeque;
+use std::num::NonZeroU32;
+use wq_base::Fault;
+use wq_options::name::Name;
+use wq_slots::room_for_arguments;
+use wq_template::{ARGUMENT_OVERHEAD, Arguments, Input};
+
+/// The room that is kept free for a task's variables, and for the guards of a shell line.
+const RESERVE: usize = 8 << 10;
+
+pub type Group = Vec<Vec<u8>>;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    pub inputs: NonZeroU32,
+    /// The room for the inputs of one command. An input that needs more is a group of its own.
+    pub bytes: usize,
+    /// With `-X`, the number of slots over which the end of the list is spread.
+    pub slots: Option<usize>,
+}
+
+/// Holds inputs back until it is clear which group they belong to.
+pub struct Packer {
+    limits: Limits,
+    /// Each input with the room that it takes in a command.
+    pending: VecDeque<(Vec<u8>, usize)>,
+    pending_bytes: usize,
+}
+
+impl Limits {
+    pub fn of(plan: &Plan) -> Result<Self, Fault> {
+        let args = &plan.args;
+        let command = &args.worker.command;
+        let words = command.words().iter();
+        let fixed: usize = words.map(|word| word.len() + ARGUMENT_OVERHEAD).sum();
+
+        let slots = if command.fills_commands() {
+            Some(
+                args.worker
+                    .total_slots(plan.work.has(Name::Concurrency))?
+                    .max(1),
+            )
+        } else {
+            None
+        };
+        Ok(Self {
+            inputs: args.list.group.unwrap_or(NonZeroU32::MAX),
+            bytes: room_for_arguments().saturating_sub(fixed + RESERVE),
+            slots,
+        })
+    }
+}
+
+/// Returns the room that the input `body` takes in a command with these `arguments`.
+pub fn size_in_command(arguments: &Arguments, body: &[u8]) -> usize {
+    let input = Input {
+        body,
+        number: Some(u32::MAX.into()),
+        slot: u16::MAX.into(),
+    };
+
+    // An input that cannot fill the command goes alone, so that it fails no other input.
+    let size = arguments.size_in_group(input).unwrap_or(usize::MAX / 4);
+    size.max(body.len() + 1)
+}
+
+impl Packer {
+    pub fn new(limits: Limits) -> Self {
+        Self {
+            limits,
+            pending: VecDeque::new(),
+            pending_bytes: 0,
+        }
+    }
+
+    pub fn limits(&self) -> Limits {
+        self.limits
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    /// Adds an input that takes `size` bytes in a command. Returns the groups that are full, as long as enough inputs are left
+    /// to fill the other slots.
+    pub fn push(&mut self, body: Vec<u8>, size: usize) -> Vec<Group> {
+        let size = size.min(self.limits.bytes + 1);
+        self.pending.push_back((body, size));
+        self.pending_bytes += size;
+
+        let slots = self.limits.slots.unwrap_or(1);
+        let mut groups = Vec::new();
+        while self.pending.len() / slots >= self.max_inputs()
+            || self.pending_bytes > self.limits.bytes * slots
+        {
+            groups.push(self.take(usize::MAX));
+        }
+        groups
+    }
+
+    /// Returns all inputs, under `-X` in a group for each slot.
+    pub fn spread(&mut self) -> Vec<Group> {
+        self.drain(self.limits.slots.unwrap_or(1))
+    }
+
+    /// Returns all inputs in as few groups as possible.
+    pub fn close(&mut self) -> Vec<Group> {
+        self.drain(1)
+    }
+
+    fn drain(&mut self, slots: usize) -> Vec<Group> {
+        let mut groups = Vec::new();
+        while !self.pending.is_empty() {
+            let free_slots = slots.saturating_sub(groups.len()).max(1);
+            groups.push(self.take(self.pending.len().div_ceil(free_slots)));
+        }
+        groups
+    }
+
+    /// Takes a group of at least one input, and of up to `wanted` inputs if they fit.
+    fn take(&mut self, wanted: usize) -> Group {
+        let mut group = Vec::new();
+        let mut bytes = 0;
+        while group.len() < wanted.min(self.max_inputs()) {
+            let fits =
+                |(_, size): &mut (_, usize)| bytes == 0 || bytes + *size <= self.limits.bytes;
+            let Some((body, size)) = self.pending.pop_front_if(fits) else {
+                break;
+            };
+            group.push(body);
+            bytes += size;
+        }
+
+        self.pending_bytes -= bytes;
+        group
+    }
+
+    fn max_inputs(&self) -> usize {
+        self.limits.inputs.get() as usize
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lengths(inputs: u32, bytes: usize, slots: Option<usize>, sizes: &[usize]) -> Vec<usize> {
+        let inputs = NonZeroU32::new(inputs).unwrap_or(NonZeroU32::MAX);
+        let mut packer = Packer::new(Limits {
+            inputs,
+            bytes,
+            slots,
+        });
+
+        let mut groups: Vec<_> = sizes
+            .iter()
+            .flat_map(|size| packer.push(Vec::new(), *size))
+            .collect();
+        groups.extend(packer.spread());
+        groups.iter().map(Vec::len).collect()
+    }
+
+    #[test]
+    fn groups_are_full_unless_slots_would_stay_empty() {
+        assert_eq!(lengths(2, 100, None, &[1; 5]), [2, 2, 1]);
+        assert_eq!(lengths(9, 4, None, &[1; 10]), [4, 4, 2]);
+        assert_eq!(lengths(0, 100, Some(4), &[1; 5]), [2, 1, 1, 1]);
+        assert_eq!(lengths(0, 100, Some(4), &[1; 2]), [1, 1]);
+        assert_eq!(lengths(0, 10, Some(2), &[1; 36]), [10, 10, 8, 8]);
+        assert_eq!(lengths(3, 100, Some(2), &[1; 10]), [3, 3, 2, 2]);
+    }
+
+    #[test]
+    fn an_input_that_fits_no_command_goes_alone() {
+        assert_eq!(lengths(9, 10, None, &[1, 1, 99, 1]), [2, 1, 1]);
+        assert_eq!(lengths(0, 0, Some(2), &[1; 3]), [1, 1, 1]);
+    }
+}
