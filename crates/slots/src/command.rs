@@ -208,6 +208,11 @@ impl TaskCommand {
         !self.takes_groups() && self.has_body_in_arguments() && task.items().len() > 1
     }
 
+    /// Whether a group may run in several parts. With `{#}`, they could overwrite each other's files.
+    pub(super) fn may_split_groups(&self) -> bool {
+        !self.arguments.contain_number()
+    }
+
     fn takes_groups(&self) -> bool {
         matches!(
             self.mode,
@@ -360,8 +365,9 @@ impl TaskCommand {
 
         let unusable = |hint| Err(self.unusable_program(error, hint));
         match errno {
-            Errno::TOOBIG if self.takes_groups() => {
-                let text = "the argument list is too long for the system, even with one input";
+            Errno::TOOBIG if self.takes_groups() && !self.may_split_groups() => {
+                let text = "the argument list is too long for the system; with {#} in the command, a group is not split, so choose \
+                    a smaller -n";
                 Ok(ExitStatus::Impossible(text.to_owned()))
             }
             Errno::TOOBIG if !self.is_persistent() => {

@@ -265,9 +265,9 @@ impl Process<'_, '_> {
     /// Runs the command for `inputs`. If this system finds a group too long, runs its halves in turn until one fails, because
     /// the group's sender cannot know the limit and the environment here.
     fn run_in_parts(&mut self, inputs: &[Input<'_>]) -> io::Result<ProcessEnd> {
+        let may_split = inputs.len() > 1 && self.slot.command().may_split_groups();
         match self.run(inputs) {
-            Err(error)
-                if error.kind() == io::ErrorKind::ArgumentListTooLong && inputs.len() > 1 => {}
+            Err(error) if may_split && error.kind() == io::ErrorKind::ArgumentListTooLong => {}
             end => return end,
         }
 

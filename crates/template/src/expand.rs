@@ -56,6 +56,10 @@ impl Arguments {
         self.has_segment(Segment::is_body)
     }
 
+    pub fn contain_number(&self) -> bool {
+        self.has_segment(|segment| matches!(segment, Segment::Number))
+    }
+
     /// Returns the command's arguments with the placeholders filled, or the reason why a placeholder cannot be filled.
     /// A word with a placeholder for the input is repeated for each of the `inputs`.
     /// `{out}` becomes `staged`, the temporary path of the `--output` file, or that file's final path

@@ -3,7 +3,7 @@
 use crate::line::Line;
 use crate::parse::{Segment, Syntax};
 use crate::shell::inline_script;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 
 /// What the system counts for each argument besides its bytes: a pointer and a NUL.
 pub const ARGUMENT_OVERHEAD: usize = size_of::<usize>() + 1;
@@ -13,11 +13,11 @@ pub(crate) const NO_INPUT: &str = "the group is empty";
 const NUMBERED: &str = "with -n or -X, a placeholder such as {1} could mean an input or a column; let a script number its \
     arguments, as in: -n 2 sh -c 'mv \"$1\" \"$2\"' sh {}";
 
-const ONE_PARAMETER: &str = "with -n or -X, the script gets several inputs, but it reads only the first; write \"$@\", as \
+const TOO_FEW_PARAMETERS: &str = "with -n or -X, the script or function may get more inputs than it reads; write \"$@\", as \
     in: sh -c 'wc \"$@\"' sh {}";
 
-/// What a script may contain to reach all its parameters.
-const READS_ALL: [&str; 6] = ["$@", "$*", "$#", "$!", "shift", "for "];
+/// What a script may contain to reach all its parameters, besides a `for` without `in`.
+const READS_ALL: [&str; 5] = ["$@", "$*", "$#", "$!", "shift"];
 
 /// Returns the usage error if the command `words` cannot take groups. `is_line` says whether a shell runs the words.
 pub fn group_mistake(words: &[OsString], is_line: bool, syntax: &Syntax) -> Option<String> {
@@ -28,8 +28,9 @@ pub fn group_mistake(words: &[OsString], is_line: bool, syntax: &Syntax) -> Opti
         return Some(NUMBERED.to_owned());
     }
 
-    if !is_line && script_reads_one_input(words, syntax) {
-        return Some(ONE_PARAMETER.to_owned());
+    // Any group may have two inputs.
+    if !is_line && let Some(mistake) = inline_script_mistake(words, 2, syntax) {
+        return Some(mistake);
     }
 
     Line::of_words(words, is_line, syntax)
@@ -38,23 +39,50 @@ pub fn group_mistake(words: &[OsString], is_line: bool, syntax: &Syntax) -> Opti
         .err()
 }
 
-/// Whether `words` start a shell whose script cannot reach any parameter after the first input.
-fn script_reads_one_input(words: &[OsString], syntax: &Syntax) -> bool {
-    let Some((script, parameters)) = inline_script(words).and_then(|at| words[at..].split_first())
-    else {
-        return false;
-    };
-    let has_input = |word: &OsString| {
+/// Returns the usage error if `words` start a shell whose script would miss some of a group of `size` inputs.
+pub fn inline_script_mistake(words: &[OsString], size: usize, syntax: &Syntax) -> Option<String> {
+    let (script, parameters) = words[inline_script(words)?..].split_first()?;
+    parameter_mistake(script, parameters, size, syntax)
+}
+
+/// Returns the usage error if `script` reads its `parameters`, which begin with `$0`, only by their numbers, and would miss some
+/// of a group of `size` inputs.
+pub fn parameter_mistake(
+    script: &OsStr,
+    parameters: &[OsString],
+    size: usize,
+    syntax: &Syntax,
+) -> Option<String> {
+    let has_input = |word: &&OsString| {
         syntax
             .parse(word.as_encoded_bytes())
             .iter()
             .any(Segment::is_body)
     };
-    let Some(first) = parameters.iter().position(has_input) else {
-        return false;
-    };
+    let first = parameters.iter().position(|word| has_input(&word))?;
+    let passed = size.saturating_mul(parameters.iter().filter(has_input).count());
 
     let script = script.to_string_lossy().replace("${", "$");
-    let reads = |number: usize| script.contains(&format!("${number}"));
-    reads(first) && !reads(first + 1) && !READS_ALL.iter().any(|text| script.contains(text))
+    if READS_ALL.iter().any(|text| script.contains(text)) || has_loop_over_parameters(&script) {
+        return None;
+    }
+
+    let number_after = |rest: &str| {
+        rest.split(|c: char| !c.is_ascii_digit())
+            .next()?
+            .parse::<usize>()
+            .ok()
+    };
+    let highest = script.split('$').skip(1).filter_map(number_after).max()?;
+    let read = highest.checked_sub(first)? + 1;
+    (read < passed).then(|| TOO_FEW_PARAMETERS.to_owned())
+}
+
+/// Whether `script` has `for NAME do`, with or without a semicolon.
+fn has_loop_over_parameters(script: &str) -> bool {
+    let words = script.split(|c: char| c.is_whitespace() || c == ';');
+    let words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
+    words
+        .windows(3)
+        .any(|loop_head| matches!(loop_head, ["for", _, "do"]))
 }

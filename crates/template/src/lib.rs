@@ -29,7 +29,7 @@ mod values;
 
 pub use display::CommandDisplay;
 pub use expand::Arguments;
-pub use group::{ARGUMENT_OVERHEAD, group_mistake};
+pub use group::{ARGUMENT_OVERHEAD, group_mistake, inline_script_mistake, parameter_mistake};
 pub use hints::{literal_placeholder_hints, log_dir_hint};
 pub use line::{Dialect, Evaluation, GuardedScript, Line, Variable, guard, take_pipe_failure};
 pub use literal::{

@@ -71,7 +71,19 @@ fn a_command_that_cannot_take_several_inputs_is_refused() {
         ),
         ("-X", "must be an argument"),
         ("-X --body-as-code sh -c 'touch ran {}'", "part of a script"),
-        (r#"-X sh -c 'touch ran "$1"' sh {}"#, "reads only the first"),
+        (
+            r#"-X sh -c 'touch ran "$1"' sh {}"#,
+            "more inputs than it reads",
+        ),
+        (
+            r#"-n 3 sh -c 'touch ran for "$1" "$2"' sh {}"#,
+            "more inputs than it reads",
+        ),
+        (
+            r#"-n 2 sh -c 'touch ran "$1" "$2"' sh {} {}.x"#,
+            "more inputs than it reads",
+        ),
+        ("-n 2 first", "more inputs than it reads"),
         ("-n 2 touch ran {1}", "an input or a column"),
         ("-n 2 touch ran {#}", "needs {}"),
         ("-X --stdin touch ran", "cannot be used with --stdin"),
@@ -79,7 +91,8 @@ fn a_command_that_cannot_take_several_inputs_is_refused() {
         ("-X --output {}.x touch ran {out}", "a file for each input"),
         ("-n 2 --stdin touch ran {}", "leave out --stdin"),
     ] {
-        user.bash(&format!("worker run {line} ::: a b"))
+        let function = r#"first() { touch ran "$1"; }; export -f first"#;
+        user.bash(&format!("{function}; worker run {line} ::: a b"))
             .expect(2)
             .says(error);
     }
@@ -95,9 +108,8 @@ $ touch bad/5; seq 9 | run -X -j 3 ./job {#}: {} 2> /dev/null
 3: 7 8 9
 [exit 1]
 $ rm bad/5; seq 11 | run --resume -X -j 2 --dry-run ./job {#}: {}
-./job 2: 4 5 6
-./job 4: 10
-./job 5: 11
+./job 4: 4 5 6
+./job 5: 10 11
 $ printf '%s\n' 9 6 0 4 1 | run --resume -n 9 ./job {#}: {} | cut -d ' ' -f 2- | xargs
 6 0 4
 $ seq 0 9 | run --resume -X -j 1 ./job {#}: {} | cut -d ' ' -f 2-
@@ -110,6 +122,21 @@ c x
 $ rm bad/*; pairs
 a x
 y b
+"#,
+    );
+}
+
+#[test]
+fn resuming_never_mixes_two_pairs() {
+    check(
+        r#"
+$ mkdir out; for name in a b c d; do echo $name > $name; done; run --resume -n 2 cp ::: a out b out
+$ run --resume -n 2 cp ::: c out d out 2> /dev/null
+[exit 1]
+$ cat d; run -n 2 sh -c 'for name do echo "$name"; done | xargs' sh ::: a b c d
+d
+a b
+c d
 "#,
     );
 }
@@ -137,9 +164,10 @@ a b c d
 e f
 [exit 1]
 $ all() { run --resume -n 2 ./job ::: a b c d e f 2> /dev/null; }; all
+b
 [exit 1]
 $ rm bad/c; all; all
-b c
+c
 ",
     );
 }
@@ -182,6 +210,8 @@ $ seq 3 | new_task --quiet -n 2 --file -; worker --exit-when-empty -- echo {} 2>
 $ worker dead replay 2> /dev/null > /dev/null; worker --quiet -X --exit-when-empty -- echo
 1 2
 $ seq 700000 > list; new_task --quiet -n 700000 --file list; worker --quiet -X --exit-when-empty -- printf '%s\n' | cmp - list
+$ new_task --quiet -n 700000 --file list; worker -X --exit-when-empty -- true {#} {} 2>&1 | grep -c 'a group is not split'
+1
 "#,
     );
 }

@@ -32,6 +32,7 @@ pub struct Seat {
     pub entry: u32,
     pub is_first: bool,
     pub is_last: bool,
+    pub has_failed: bool,
 }
 
 /// The claims to earlier outcomes. If the list repeats an input, each occurrence needs a claim of its own.
@@ -87,6 +88,7 @@ impl MembershipsBuilder {
                 entry: u32::try_from(index).unwrap_or(u32::MAX),
                 is_first: index == first,
                 is_last: index == last,
+                has_failed: ledger.has_failed(group.into()),
             };
             if ledger.has_succeeded(group.into()) {
                 Claim::Done(seat)

@@ -147,8 +147,7 @@ fn work_of(request: &RunRequest, command: &[OsString]) -> Result<Work, String> {
     };
 
     // Add the worker's options that follow from the list's options: `--csv` implies `--fields` unless another option
-    // sets the placeholders, `-0` also applies to the persistent command of `--lines`, and a group is for the arguments
-    // unless `--stdin` is given.
+    // sets the placeholders, and a group is for the arguments unless `--stdin` is given.
     let format = within(&request.given, &[Scope::Format]);
     let has_standard_placeholders = format.iter().all(|option| {
         is_one_of(
@@ -163,9 +162,6 @@ fn work_of(request: &RunRequest, command: &[OsString]) -> Result<Work, String> {
     });
     if has(Name::Csv) && has_standard_placeholders {
         work.options.push(Name::Fields.flag());
-    }
-    if has(Name::Null) && has(Name::Lines) {
-        work.options.push(Name::Null.flag());
     }
     if has(Name::Xargs) || (has(Name::Group) && !has(Name::Stdin)) {
         work.options.push(Name::InternalGroups.flag());

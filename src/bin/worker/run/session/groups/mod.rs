@@ -25,6 +25,8 @@ pub struct Grouper {
     memberships: Memberships,
     /// The positions of the groups that have succeeded, and that the list has had an input of.
     skipped: HashSet<u32>,
+    /// How many inputs the list has had, including those that are done.
+    listed: u64,
     unsaved: Unsaved,
     /// The job's file of members, once `save` has opened it.
     file: Option<MemberFile>,
@@ -57,6 +59,7 @@ impl Grouper {
             claims: VecDeque::new(),
             memberships: Memberships::default(),
             skipped: HashSet::new(),
+            listed: 0,
             unsaved: Unsaved::default(),
             file: None,
         }))
@@ -70,6 +73,10 @@ impl Grouper {
 
     pub fn max_inputs(&self) -> NonZeroU32 {
         self.packer.limits().inputs
+    }
+
+    fn fills_commands(&self) -> bool {
+        self.packer.limits().slots.is_some()
     }
 
     pub fn is_holding(&self) -> bool {
@@ -101,12 +108,19 @@ impl Grouper {
                 Claim::Inherited if stays_done => inherited.push(digest),
                 _ => self.add(record.body, claim, &mut numbered),
             }
+
+            // Whatever is skipped, `-n 2 cp` must never get the inputs of two different pairs.
+            self.listed += 1;
+            if !self.fills_commands() && self.listed.is_multiple_of(self.max_inputs().get().into())
+            {
+                self.flush(Packer::close, &mut numbered);
+            }
         }
 
         // `-n` waits for its inputs however slow a pipe is, because a command such as `mv` may need them all.
         let has_waited_enough = match lookahead {
             Lookahead::Allowed => false,
-            Lookahead::Overdue => self.packer.limits().slots.is_some(),
+            Lookahead::Overdue => self.fills_commands(),
             Lookahead::Ended => true,
         };
         if has_waited_enough {
@@ -133,9 +147,14 @@ impl Grouper {
         }
     }
 
-    /// Adds an input that must run. An unfinished group is formed again if the list allows.
+    /// Adds an input that must run. Under `-X`, a group without an outcome is formed again if the list allows, because an added
+    /// worker may have run it. The inputs of a failed group are spread anew.
     fn add(&mut self, body: Vec<u8>, claim: Claim, numbered: &mut Numbered) {
-        if matches!(claim, Claim::Unfinished(seat) if seat.is_first) {
+        let seat_to_keep = match claim {
+            Claim::Unfinished(seat) if self.fills_commands() && !seat.has_failed => Some(seat),
+            _ => None,
+        };
+        if seat_to_keep.is_some_and(|seat| seat.is_first) {
             self.flush(Packer::spread, numbered);
         }
 
@@ -145,7 +164,7 @@ impl Grouper {
             self.number(&group, numbered);
         }
 
-        let ends_group = matches!(claim, Claim::Unfinished(seat) if seat.is_last);
+        let ends_group = seat_to_keep.is_some_and(|seat| seat.is_last);
         if ends_group && earlier_position(self.claims.make_contiguous()).is_some() {
             self.flush(Packer::close, numbered);
         }
