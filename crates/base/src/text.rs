@@ -1,6 +1,8 @@
 //! Text helpers: terminal escaping, shell quoting, plurals and byte order marks.
 
+use encoding_rs_io::DecodeReaderBytesBuilder;
 use std::fmt::Write as _;
+use std::io::{self, BufRead, Read};
 
 /// Converts `bytes` to one line of text without control characters.
 ///
@@ -92,6 +94,22 @@ pub fn counted(count: u64, noun: &str) -> String {
 /// The UTF-8 byte order mark (U+FEFF), which some editors write at the start of a file.
 pub const BOM: &[u8] = b"\xef\xbb\xbf";
 
+/// Returns the text of a list or table without its byte order mark. UTF-16 with such a mark becomes UTF-8, with U+FFFD
+/// for a damaged character. All other bytes stay as they are.
+///
+/// # Errors
+/// Blocks until `input` has its first byte, and fails if that read fails.
+pub fn decode<'a>(mut input: impl BufRead + Send + 'a) -> io::Result<Box<dyn Read + Send + 'a>> {
+    // The decoder waits for three bytes, which would hold back a pipe's first line if that has only one character.
+    if input.fill_buf()?.first().is_none_or(u8::is_ascii) {
+        return Ok(Box::new(input));
+    }
+
+    let mut decoder = DecodeReaderBytesBuilder::new();
+    decoder.utf8_passthru(true).strip_bom(true);
+    Ok(Box::new(decoder.build(input)))
+}
+
 /// Strips a leading UTF-8 byte order mark.
 ///
 /// # Errors
@@ -157,6 +175,23 @@ mod tests {
     fn pluralizes_all_counts_but_one() {
         let all = [0, 1, 2].map(|count| counted(count, "task"));
         assert_eq!(all, ["0 tasks", "1 task", "2 tasks"]);
+    }
+
+    #[test]
+    fn only_a_byte_order_mark_changes_the_bytes_of_a_list() {
+        for (bytes, text) in [
+            (&b"\xff\xfe\xe4\0\n\0"[..], "ä\n".as_bytes()),
+            (b"\xfe\xff\0\xe4\0\n", "ä\n".as_bytes()),
+            (b"\xff\xfe", b""),
+            (b"\xff\xfe\0\xd8x\0", "\u{fffd}x".as_bytes()),
+            (b"\xef\xbb\xbfcaf\xe9", b"caf\xe9"),
+            (b"\xe9t\xe9", b"\xe9t\xe9"),
+            (b"", b""),
+        ] {
+            let mut decoded = Vec::new();
+            decode(bytes).unwrap().read_to_end(&mut decoded).unwrap();
+            assert_eq!(decoded, text);
+        }
     }
 
     #[test]

@@ -76,9 +76,6 @@ impl List {
         };
         self.read_ahead.absorb(chunk);
 
-        for text in mem::take(&mut self.read_ahead.corrections) {
-            report.warn(text);
-        }
         for text in mem::take(&mut self.read_ahead.warnings) {
             report.warn_always(&text);
         }

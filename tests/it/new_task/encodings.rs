@@ -12,39 +12,26 @@ fn send(admin: &Admin, list: &[u8], options: &[&str]) -> Ended {
 fn list_encodings_are_handled_or_diagnosed() {
     let admin = Admin::new(env::shared(), "saved");
     admin.declare();
-    let with_bom = "\u{feff}photo.jpg\r\nb.jpg\r\n";
-    for (list, options, tasks, says) in [
-        (
-            with_bom,
-            &[][..],
-            &["photo.jpg", "b.jpg"][..],
-            "byte order mark",
-        ),
-        ("a\rb\rc\r", &[], &["a\rb\rc"], "tr '\\r' '\\n'"),
-        ("a\0b\0", &[], &["a\0b\0"], "--null"),
-        (
-            "\u{feff}a\rb\0",
-            &["--null"],
-            &["\u{feff}a\rb"],
-            "confirmed 1",
-        ),
+    for (list, options, tasks, warning) in [
+        (&b"\xef\xbb\xbfa\r\nb\r\n"[..], &[][..], &b"a|b"[..], ""),
+        (b"\xff\xfe\xe4\0\r\0\n\0b\0", &[], b"\xc3\xa4|b", ""),
+        (b"\xfe\xff\0a\0\r\0b", &[], b"a|b", ""),
+        (b"a\rb\rc\r", &[], b"a|b|c", ""),
+        (b"caf\xe9\n", &[], b"caf\xe9", ""),
+        (b"a\0b\0", &[], b"a\0b\0", "--null"),
+        (b"\xff\xfea\rb\0", &["--null"], b"\xff\xfea\rb", ""),
     ] {
-        let ended = send(&admin, list.as_bytes(), options).expect(0).says(says);
+        let ended = send(&admin, list, options).expect(0).says(warning);
         let warnings = ended.stderr.matches("warning").count();
-        assert_eq!(warnings, usize::from(options.is_empty()), "{ended}");
-        let tasks = tasks.iter().map(|task| task.as_bytes().to_vec());
-        assert_eq!(admin.bodies(), tasks.collect::<Vec<_>>());
+        assert_eq!(warnings, usize::from(!warning.is_empty()), "{ended}");
+        assert_eq!(admin.bodies().join(&b'|'), tasks);
     }
-    send(&admin, b"\xff\xfea\0\r\0\n\0", &[])
-        .expect(74)
-        .says("iconv -f UTF-16 -t UTF-8");
-    assert_eq!(admin.ready(), 0);
 }
 
 #[test]
 fn only_signs_of_a_misread_list_are_printed_despite_quiet() {
     let admin = Admin::new(env::shared(), "misread");
-    for (list, advice) in [("[\n  1\n]\n", "jq -c '.[]'"), ("a\rb\r", "tr '\\r'")] {
+    for (list, advice) in [("[\n  1\n]\n", "jq -c '.[]'"), ("a\rb\n", "tr '\\r'")] {
         send(&admin, list.as_bytes(), &["--quiet"])
             .expect(0)
             .says(advice);
@@ -60,7 +47,7 @@ fn joined_lists_lose_every_byte_order_mark() {
     let list = "a\r\n\u{feff}\u{feff}b\r\n\u{feff}\r\n\u{feff}c\r\n";
     let ended = send(&admin, list.as_bytes(), &[]).expect(0);
     assert_eq!(admin.bodies(), [b"a", b"b", b"c"]);
-    assert_eq!(ended.stderr.matches("warning").count(), 1, "{ended}");
+    assert_eq!(ended.stderr.matches("warning").count(), 0, "{ended}");
 }
 
 #[test]

@@ -1,8 +1,8 @@
-//! Reads task IDs from stdin. Tolerates a byte order mark, CRLF line ends, surrounding spaces and JSON quotes.
+//! Reads task IDs from stdin. Tolerates a byte order mark, UTF-16, CRLF line ends, surrounding spaces and JSON quotes.
 
-use std::io::{BufRead, Read as _};
+use std::io::{BufRead, BufReader, Read as _};
 use uuid::Uuid;
-use wq_base::{Fault, Kind, strip_bom};
+use wq_base::{Fault, Kind, decode};
 
 /// The maximum number of task IDs that are read from stdin. It is limited because every worker
 /// keeps all cancelled IDs in memory. A larger batch can be cancelled by its batch ID instead.
@@ -22,7 +22,7 @@ pub(crate) struct IdList {
 }
 
 /// Reads one ID per line.
-pub(crate) fn read(input: impl BufRead) -> Result<IdList, Fault> {
+pub(crate) fn read(input: impl BufRead + Send) -> Result<IdList, Fault> {
     read_lines(input).map_err(|why| {
         let text = format!("cannot read IDs from stdin: {why}; nothing was cancelled");
         Fault::new(Kind::InputOutput, text)
@@ -30,7 +30,8 @@ pub(crate) fn read(input: impl BufRead) -> Result<IdList, Fault> {
 }
 
 /// Reads one ID per line until `input` ends. Fails with the reason if a line is malformed or a limit is exceeded.
-fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
+fn read_lines(input: impl BufRead + Send) -> Result<IdList, String> {
+    let mut input = BufReader::new(decode(input).map_err(|error| error.to_string())?);
     let mut list = IdList::default();
     let mut line = Vec::new();
     let mut total_bytes = 0;
@@ -52,9 +53,11 @@ fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
             return Err(describe_limits());
         }
 
-        let text = std::str::from_utf8(strip_bom(&line)?)
-            .map_err(|_| format!("line {number} is not UTF-8"))?;
-        list.add(text.trim_end_matches(['\r', '\n']));
+        let text = std::str::from_utf8(&line).map_err(|_| format!("line {number} is not UTF-8"))?;
+        list.add(
+            text.trim_start_matches('\u{feff}')
+                .trim_end_matches(['\r', '\n']),
+        );
     }
 
     // The input has too many lines.
@@ -71,10 +74,7 @@ fn describe_limits() -> String {
 /// Fails if `line`, which has this `number` in the input, lacks a line feed where one is due: after a carriage return,
 /// or within [`MAX_LINE_BYTES`].
 fn check_line_end(line: &[u8], number: usize) -> Result<(), String> {
-    let has_inner_carriage_return = line.trim_ascii().contains(&b'\r');
-    // In UTF-16, a zero byte separates the CR from the LF. `strip_bom` has a better error for such input.
-    let may_be_utf16 = line.contains(&0);
-    if has_inner_carriage_return && !may_be_utf16 {
+    if line.trim_ascii().contains(&b'\r') {
         return Err(format!(
             "line {number} contains a carriage return; if the lines end with CR only, use \
              `tr '\\r' '\\n'`"
@@ -129,13 +129,16 @@ impl IdList {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::{BufReader, repeat};
+    use std::io::repeat;
 
     #[test]
     fn lines_count_both_as_written_and_cleaned() {
         let list = read("\u{feff}a\r\n\nb \n\"c\"\n\"\"\n7".as_bytes()).unwrap();
         assert_eq!(list.spellings, ["a", "b ", "b", "\"c\"", "c", "\"\"", "7"]);
         assert_eq!(list.count, 5);
+
+        let utf16 = read(&b"\xff\xfea\0\r\0\n\0b\0"[..]).unwrap();
+        assert_eq!(utf16.spellings, ["a", "b"]);
     }
 
     #[test]

@@ -85,15 +85,14 @@ fn is_paired(lists: &[CombinedList], index: usize) -> bool {
     pairs_with_previous(&lists[index]) || lists.get(index + 1).is_some_and(pairs_with_previous)
 }
 
-/// Reads all values of the list in the file at `path`. Adds its warnings, corrections and count of empty lines to
-/// `remarks`.
+/// Reads all values of the list in the file at `path`. Adds its warnings and count of empty lines to `remarks`.
 fn load(
     path: &Path,
     separator: u8,
     empty: EmptyRecords,
     remarks: &mut Chunk,
 ) -> io::Result<Values> {
-    let mut reader = LineReader::new(Blocking(open_list_file(path)?), separator, empty);
+    let mut reader = LineReader::open(Blocking(open_list_file(path)?), separator, empty)?;
     let mut values = Values::new();
     let mut bytes = 0;
 
@@ -110,7 +109,6 @@ fn load(
 
         remarks.empty += chunk.empty;
         remarks.warnings.extend(chunk.warnings);
-        remarks.corrections.extend(chunk.corrections);
     }
     Ok(values)
 }

@@ -17,7 +17,7 @@ use wq_queue::queues::QueueName;
 use wq_queue::sender_pipe::{Announcement, Pipe};
 
 use std::ffi::OsString;
-use std::io::{self, Cursor, IsTerminal as _, Read};
+use std::io::{self, Cursor, IsTerminal as _};
 use std::iter;
 use std::mem;
 use std::num::NonZeroU32;
@@ -303,7 +303,10 @@ fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, 
             } else {
                 0
             };
-            Ok((line_reader(Blocking(file), *separator, empty), size))
+
+            let separator = *separator;
+            let open = move || LineReader::open(Blocking(file), separator, empty);
+            Ok((deferred(open), size))
         }
         ListSource::Words { words, separator } => {
             let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
@@ -315,7 +318,8 @@ fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, 
             let mut text = words.join(separator);
             text.push(*separator);
             let size = text.len() as u64;
-            Ok((line_reader(Cursor::new(text), *separator, empty), size))
+            let reader = LineReader::new(Cursor::new(text), *separator, empty);
+            Ok((Box::new(reader), size))
         }
         ListSource::Combined { lists, separator } => {
             combined::open(lists, *separator, empty).map_err(io::Error::other)
@@ -328,25 +332,23 @@ fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, 
             } else {
                 0
             };
-            Ok((
-                csv_reader(Box::new(Blocking(file)), options.clone(), empty),
-                size,
-            ))
+
+            let options = options.clone();
+            let open =
+                move || Ok(CsvReader::open(Blocking(file), &options)?.with_empty_rows(empty));
+            Ok((deferred(open), size))
         }
     }
 }
 
-fn line_reader(input: impl Read + Send + 'static, separator: u8, empty: EmptyRecords) -> Reader {
-    let mut reader = LineReader::new(input, separator, empty);
-    Box::new(iter::from_fn(move || reader.next_chunk().transpose()))
-}
-
-/// Creates a reader of CSV rows. Reading the header may block, so it is put off until the first chunk is requested.
-fn csv_reader(input: Box<dyn Read + Send>, options: CsvOptions, empty: EmptyRecords) -> Reader {
-    let opened = iter::once_with(move || CsvReader::open(input, &options));
-    Box::new(opened.flat_map(move |opened| -> Reader {
+/// Puts off `open`, which may block on a pipe, until the first chunk is requested.
+fn deferred<R>(open: impl FnOnce() -> io::Result<R> + Send + 'static) -> Reader
+where
+    R: Iterator<Item = io::Result<Chunk>> + Send + 'static,
+{
+    Box::new(iter::once_with(open).flat_map(|opened| -> Reader {
         match opened {
-            Ok(reader) => Box::new(reader.with_empty_rows(empty)),
+            Ok(reader) => Box::new(reader),
             Err(error) => Box::new(iter::once(Err(error))),
         }
     }))

@@ -174,10 +174,6 @@ impl Pending {
         std::mem::take(&mut self.received.warnings)
     }
 
-    pub(crate) fn take_corrections(&mut self) -> Vec<&'static str> {
-        std::mem::take(&mut self.received.corrections)
-    }
-
     /// Whether the input has been read to its end, although some records may still be buffered.
     pub(crate) fn is_read(&self) -> bool {
         self.chunks.is_none()

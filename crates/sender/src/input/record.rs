@@ -37,8 +37,6 @@ pub struct Chunk {
     pub held: u32,
     /// Warnings that wrong tasks may be sent, or that some tasks are left out. They are printed even with `--quiet`.
     pub warnings: Vec<String>,
-    /// Messages about oddities in the input that the reader has corrected.
-    pub corrections: Vec<&'static str>,
 }
 
 impl Chunk {
@@ -52,7 +50,6 @@ impl Chunk {
         self.total = next.total;
         self.held = next.held;
         self.warnings.extend(next.warnings);
-        self.corrections.extend(next.corrections);
     }
 }
 

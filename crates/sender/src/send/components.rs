@@ -18,9 +18,6 @@ pub(crate) struct Components<'r> {
 impl Components<'_> {
     /// Prints the warnings about the input that have accumulated since the last call.
     pub(crate) fn warn_about_input(&mut self) {
-        for text in self.pending.take_corrections() {
-            self.reporter.warn(text);
-        }
         for text in self.pending.take_warnings() {
             self.reporter.warn_always(&text);
         }

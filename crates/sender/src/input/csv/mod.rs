@@ -1,10 +1,9 @@
 //! Reads `--csv`, where each row becomes a JSON object keyed by the header.
 //!
-//! The input passes through `decode`, `rows` and `header`. Before that, `layout` parses a `sample` from
+//! The input passes through `rows` and `header`. Before that, `layout` parses a `sample` from
 //! the start of the input with each possible separator, and chooses the best `candidate`.
 
 mod candidate;
-mod decode;
 mod header;
 mod layout;
 mod rows;
@@ -20,7 +19,8 @@ use header::Header;
 use rows::{QUOTES_ADVICE, Row, Rows};
 use sample::Cell;
 use std::fs::File;
-use std::io::{self, Cursor, Read, Seek as _, SeekFrom};
+use std::io::{self, BufReader, Cursor, Read, Seek as _, SeekFrom};
+use wq_base::decode;
 
 const REPEATS_HEADER: &str = "repeats the header, but is sent as a task";
 const MERGES_ROWS: &str =
@@ -65,7 +65,7 @@ impl CsvReader {
         input: impl Read + Send + 'static,
         options: &CsvOptions,
     ) -> io::Result<Self> {
-        let mut input = decode::to_utf8(input)?;
+        let mut input = decode(BufReader::with_capacity(READ_SIZE, input))?;
         let mut consumed = Vec::new();
         let layout = layout::detect(&mut input, options, &mut consumed)?;
 

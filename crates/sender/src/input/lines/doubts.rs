@@ -7,7 +7,7 @@ use wq_base::BOM;
 const NUL: &str =
     "contains a NUL byte; NUL-terminated tasks, such as those of `find -print0`, need --null";
 const CARRIAGE_RETURN: &str =
-    "contains a carriage return; if the lines end with CR only, use `tr '\\r' '\\n'`";
+    "contains a carriage return; if that is meant to end a line, use `tr '\\r' '\\n'`";
 const INNER_BOM: &str = "contains a byte order mark (U+FEFF); if the list was joined \
     from several files, one of the files lacks its last newline, \
     and two lines are sent as one task";

@@ -7,8 +7,9 @@ use crate::bounded_line;
 use crate::bounded_line::{LineEnd, MAX_LINE, without_boms};
 use doubts::Doubts;
 use memchr::memchr;
-use std::io::{self, BufRead as _, BufReader, Read};
-use wq_base::strip_bom;
+use std::io::{self, BufRead as _, BufReader, Chain, Cursor, Read};
+use std::mem;
+use wq_base::decode;
 
 /// The maximum length in bytes of an oversized line that is skipped. If a line is longer still, the
 /// input is taken to be endless and reading fails.
@@ -17,13 +18,11 @@ const MAX_SKIPPED: u64 = 4 << 30;
 /// The maximum number of consecutive NUL bytes. An input with more, such as `/dev/zero`, is not a list.
 const MAX_CONSECUTIVE_NULS: u32 = 1_000_000;
 
-const BOM_IGNORED: &str =
-    "a line of the list begins with a byte order mark (U+FEFF), which is ignored";
-
 /// Splits the input of `--file` or `--each` into records (task bodies), at newlines or NUL bytes.
 #[derive(Debug)]
 pub(super) struct LineReader<R> {
-    input: BufReader<R>,
+    /// The list, followed by its converted text if its lines turn out to end with carriage returns.
+    input: BufReader<Chain<R, Cursor<Vec<u8>>>>,
     /// The byte that ends a record: newline or NUL. A carriage return before a newline is dropped.
     separator: u8,
     empty: EmptyRecords,
@@ -35,14 +34,36 @@ pub(super) struct LineReader<R> {
     /// Whether the input is positioned inside an oversized record.
     is_skipping: bool,
     at_start: bool,
-    has_removed_bom: bool,
     doubts: Doubts,
+}
+
+impl LineReader<Box<dyn Read + Send>> {
+    /// Creates a reader for a file or a pipe, whose lines may be in UTF-16. Blocks until the first byte has arrived.
+    pub(super) fn open(
+        input: impl Read + Send + 'static,
+        separator: u8,
+        empty: EmptyRecords,
+    ) -> io::Result<Self> {
+        let input = match separator {
+            b'\n' => decode(BufReader::with_capacity(READ_SIZE, input))?,
+            _ => Box::new(input),
+        };
+        Ok(Self::new(input, separator, empty))
+    }
+}
+
+impl<R: Read> Iterator for LineReader<R> {
+    type Item = io::Result<Chunk>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.next_chunk().transpose()
+    }
 }
 
 impl<R: Read> LineReader<R> {
     pub(super) fn new(input: R, separator: u8, empty: EmptyRecords) -> Self {
         Self {
-            input: BufReader::with_capacity(READ_SIZE, input),
+            input: BufReader::with_capacity(READ_SIZE, input.chain(Cursor::default())),
             separator,
             empty,
             max: MAX_LINE,
@@ -50,7 +71,6 @@ impl<R: Read> LineReader<R> {
             consecutive_nuls: 0,
             is_skipping: false,
             at_start: true,
-            has_removed_bom: false,
             doubts: Doubts::default(),
         }
     }
@@ -68,16 +88,23 @@ impl<R: Read> LineReader<R> {
         loop {
             let mut body = Vec::new();
             let end = bounded_line::read(&mut self.input, self.separator, self.max, &mut body)?;
-            chunk.bytes += body.len() as u64;
 
+            // Carriage returns end lines only in a list without any newline, because a file name may contain one.
+            let is_whole_list = mem::take(&mut self.at_start) && end == LineEnd::EndOfInput;
+            if is_whole_list && self.separator == b'\n' && body.contains(&b'\r') {
+                self.reread_with_newlines(body);
+                continue;
+            }
+
+            chunk.bytes += body.len() as u64;
             match end {
                 LineEnd::Separator => {
                     body.pop();
-                    let (body, terminator) = self.strip_and_warn(&mut chunk, body)?;
+                    let (body, terminator) = self.strip_and_warn(&mut chunk, body);
                     self.push(&mut chunk, body, terminator)?;
                 }
                 LineEnd::EndOfInput => {
-                    let (body, terminator) = self.strip_and_warn(&mut chunk, body)?;
+                    let (body, terminator) = self.strip_and_warn(&mut chunk, body);
                     // The text after the last separator is a record only if it is not empty.
                     if !body.is_empty() {
                         self.push(&mut chunk, body, terminator)?;
@@ -103,6 +130,16 @@ impl<R: Read> LineReader<R> {
         }
     }
 
+    /// Makes `list` the rest of the input, with a newline for each carriage return.
+    fn reread_with_newlines(&mut self, mut list: Vec<u8>) {
+        for byte in list.iter_mut().filter(|byte| **byte == b'\r') {
+            *byte = b'\n';
+        }
+
+        let (_, converted) = self.input.get_mut().get_mut();
+        *converted = Cursor::new(list);
+    }
+
     /// Skips the rest of an oversized record and returns the number of bytes skipped.
     fn skip_record(&mut self) -> io::Result<u64> {
         let mut rest = self.input.by_ref().take(MAX_SKIPPED - self.max as u64);
@@ -121,27 +158,14 @@ impl<R: Read> LineReader<R> {
 
     /// Removes a line's byte order mark and carriage return, and adds any warnings about the line to `chunk`. Returns
     /// the body and its terminator.
-    fn strip_and_warn(
-        &mut self,
-        chunk: &mut Chunk,
-        mut body: Vec<u8>,
-    ) -> io::Result<(Vec<u8>, &'static [u8])> {
+    fn strip_and_warn(&mut self, chunk: &mut Chunk, mut body: Vec<u8>) -> (Vec<u8>, &'static [u8]) {
         // NUL-terminated records are taken as they are.
         if self.separator != b'\n' {
-            return Ok((body, b"\0"));
+            return (body, b"\0");
         }
 
-        self.fail_if_utf16(&body)?;
-
-        let text = without_boms(&body);
-        let has_bom = text.len() < body.len();
-        if has_bom {
-            body = text.to_vec();
-            if !self.has_removed_bom {
-                self.has_removed_bom = true;
-                chunk.corrections.push(BOM_IGNORED);
-            }
-        }
+        let marks = body.len() - without_boms(&body).len();
+        body.drain(..marks);
 
         let mut terminator: &'static [u8] = b"\n";
         if body.last() == Some(&b'\r') {
@@ -153,16 +177,7 @@ impl<R: Read> LineReader<R> {
         if let Some(warning) = self.doubts.new_warning(task_number, &body) {
             chunk.warnings.push(warning);
         }
-        Ok((body, terminator))
-    }
-
-    /// Fails if `line` is the input's first line and starts with a UTF-16 byte order mark.
-    fn fail_if_utf16(&mut self, line: &[u8]) -> io::Result<()> {
-        if self.at_start {
-            self.at_start = false;
-            strip_bom(line).map_err(io::Error::other)?;
-        }
-        Ok(())
+        (body, terminator)
     }
 
     fn push(&mut self, chunk: &mut Chunk, body: Vec<u8>, end: &'static [u8]) -> io::Result<()> {

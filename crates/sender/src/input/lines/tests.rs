@@ -39,6 +39,23 @@ fn lines_end_with_newlines_and_empty_ones_are_skipped() {
 }
 
 #[test]
+fn carriage_returns_end_the_lines_of_a_list_without_newlines() {
+    assert_eq!(bodies(b"a\r\rb\rc", b'\n'), [b"a", b"b", b"c"]);
+    assert_eq!(bodies(b"a\rb\n", b'\n'), [b"a\rb"]);
+    assert_eq!(bodies(b"\na\rb", b'\n'), [b"a\rb"]);
+    assert_eq!(bodies(b"a\rb", b'\0'), [b"a\rb"]);
+}
+
+#[test]
+fn a_short_first_line_does_not_wait_for_more_input() {
+    let (pipe, mut writer) = io::pipe().unwrap();
+    io::Write::write_all(&mut writer, b"a\n").unwrap();
+
+    let mut reader = LineReader::open(pipe, b'\n', EmptyRecords::Skip).unwrap();
+    assert_eq!(reader.next().unwrap().unwrap().records[0].body, b"a");
+}
+
+#[test]
 fn records_with_nul_keep_every_other_byte() {
     let expected: [&[u8]; 3] = [b"a\nb", b"c\r\n", b"d"];
     assert_eq!(bodies(b"a\nb\0c\r\n\0\0d", b'\0'), expected);

@@ -2,8 +2,9 @@
 
 use clap::{ArgGroup, Args, ValueHint};
 use std::ffi::OsString;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
-use wq_base::{Fault, Kind, read_bounded, strip_bom};
+use wq_base::{Fault, Kind, decode, read_bounded};
 use wq_ssh::{Host, HostList, merged, parse_workdir};
 
 /// The advice that is shown if the hosts after `-S` were given as several words instead of one.
@@ -91,7 +92,11 @@ impl RemoteArgs {
 
 fn read_hosts(path: &Path) -> Result<Vec<Host>, String> {
     let bytes = read_bounded(path, MAX_FILE_KIB).map_err(|error| error.to_string())?;
-    let text = String::from_utf8_lossy(strip_bom(&bytes)?).replace("\r\n", "\n");
+    let mut text = Vec::new();
+    decode(&bytes[..])
+        .and_then(|mut decoded| decoded.read_to_end(&mut text))
+        .map_err(|error| error.to_string())?;
+    let text = String::from_utf8_lossy(&text).replace("\r\n", "\n");
 
     let mut hosts = Vec::new();
     for (number, line) in (1..).zip(text.split(['\n', '\r'])) {

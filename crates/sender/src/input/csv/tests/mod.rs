@@ -126,8 +126,6 @@ fn malformed_and_ambiguous_files_name_the_line_and_the_cause() {
             "line 2: text follows a closing quote",
         ),
         (b"a,b\n1,M\xfcller\n", "line 2: unknown encoding"),
-        (b"\xff\xfea\0\n\0\0\xd8x\0", "line 2: unknown encoding"),
-        (b"\xff\xfea\0\n\0x", "line 2: unknown encoding"),
         (b"a\0,\0b\0", "line 1: a NUL byte"),
         (
             b"a,,c\n1,2,3\n",
