@@ -35,8 +35,8 @@ pub use counts::ResultCounts;
 pub use embedded::{List, ListConfig};
 pub use halt::{Halt, HaltMode};
 pub use input::{
-    CombinedList, CsvOptions, EmptyRecords, Filter, Filtered, Link, ListRecord, ListSource,
-    Lookahead, Quotes, ValueSource,
+    BlankLines, CombinedList, CsvOptions, EmptyRecords, Filter, Filtered, LineFormat, Link,
+    ListRecord, ListSource, Lookahead, Quotes, ValueSource,
 };
 pub use option_files::check_distinct;
 pub use reporter::{Positions, ReporterConfig};

@@ -9,8 +9,8 @@ use wq_queue::queues::Destination;
 use wq_queue::task::{TaskOptions, trace_headers};
 use wq_sender::joblog::{LogMode, Resend};
 use wq_sender::{
-    BodySource, BulkConfig, Config, ListSource, Mode, Positions, PrinterConfig, ReporterConfig,
-    ResultFormat, ResultMode, ResultsConfig, SendConfig, check_distinct, hints,
+    BlankLines, BodySource, BulkConfig, Config, ListSource, Mode, Positions, PrinterConfig,
+    ReporterConfig, ResultFormat, ResultMode, ResultsConfig, SendConfig, check_distinct, hints,
 };
 
 /// The longest expiry that every RabbitMQ accepts, ten years. Named results have an expiry at all because `worker delete`
@@ -150,7 +150,10 @@ impl NewTaskArgs {
     fn list_source(&self) -> Option<ListSource> {
         let separator = if self.null { b'\0' } else { b'\n' };
         if self.each.is_empty() {
-            return self.list.source(separator);
+            let blank = BlankLines::Empty {
+                column_separator: None,
+            };
+            return self.list.source(self.list.line_format(separator, blank));
         }
 
         let words = self.each.clone();

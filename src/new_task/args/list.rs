@@ -5,15 +5,15 @@ use std::collections::HashSet;
 use std::num::{NonZeroU32, NonZeroU64};
 use std::path::PathBuf;
 use wq_base::positive;
-use wq_sender::{CsvOptions, EmptyRecords, ListSource, Quotes};
+use wq_sender::{BlankLines, CsvOptions, EmptyRecords, LineFormat, ListSource, Quotes};
 
 // A job's record has these options in this order, and compares them in that order.
 #[derive(Args, Debug)]
 pub struct ListArgs {
     /// Send each line of FILE as a task; `-` is stdin
     ///
-    /// Empty lines are skipped without --keep-empty. A carriage return before the newline is dropped.
-    /// Lines of stdin are sent as they arrive.
+    /// Empty lines are skipped without --keep-empty, and so are lines of only whitespace, except in a group. A
+    /// carriage return before the newline is dropped. Lines of stdin are sent as they arrive.
     #[arg(short, long, value_name = "FILE", value_hint = ValueHint::FilePath, group = "list", help_heading = "Bulk")]
     pub file: Option<PathBuf>,
 
@@ -77,10 +77,10 @@ impl ListArgs {
         "csv_no_quotes",
     ];
 
-    /// Returns the list of `--file`, whose records end with `separator`, or of `--csv`.
-    pub fn source(&self, separator: u8) -> Option<ListSource> {
+    /// Returns the list of `--file`, whose records have this `format`, or of `--csv`.
+    pub fn source(&self, format: LineFormat) -> Option<ListSource> {
         if let Some(path) = self.file.clone() {
-            return Some(ListSource::Lines { path, separator });
+            return Some(ListSource::Lines { path, format });
         }
 
         let options = CsvOptions {
@@ -95,6 +95,16 @@ impl ListArgs {
         };
         let path = self.csv.clone()?;
         Some(ListSource::Csv { path, options })
+    }
+
+    /// Returns the format of a list whose records end with `separator`. `blank` applies to the lines that are inputs of
+    /// their own.
+    pub fn line_format(&self, separator: u8, blank: BlankLines) -> LineFormat {
+        let is_group_on_stdin = self.group.is_some();
+        if separator == b'\0' || is_group_on_stdin {
+            return LineFormat::exact(separator);
+        }
+        LineFormat { separator, blank }
     }
 
     pub fn empty_records(&self) -> EmptyRecords {

@@ -56,8 +56,6 @@ fn invisible_characters_are_sent_with_one_warning() {
     for (line, warning) in [
         ("b ", "ends with a space"),
         ("b\u{a0}", "ends with a space"),
-        ("  ", "has only spaces or tabs"),
-        ("\t", "has only spaces or tabs"),
         ("b\u{feff}c", "contains a byte order mark"),
         // An empty last column, and characters that share bytes with the invisible ones.
         ("b\t", ""),

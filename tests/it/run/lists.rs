@@ -23,7 +23,7 @@ fn a_dry_run_prints_what_gnu_parallel_does_and_needs_no_broker() {
     for line in [
         r#"echo ::: a "it's" '' ::: 1 u=v"#,
         "echo {2.} {1} {#} ::: a b :::: list",
-        "echo ::: a b ::: 1 2 :::+ x y z",
+        "echo ::: a b ::: 1 2 :::+ x y",
         "--link echo ::: a b c ::::+ list",
         "-a list --arg-file list 'cat {1} > {2/.}.out'",
         "--jobs 0 -n 1 --bar --eta --progress -r echo {1} ::: a",
@@ -46,12 +46,59 @@ fn values_may_hold_any_separator() {
 }
 
 #[test]
-fn paired_lists_keep_their_empty_lines() {
+fn blank_rows_are_skipped_unless_they_are_data() {
     let user = User::new();
-    user.write("list", "a\n\nc\nd\n");
-    let ended = user.worker("run --dry-run echo :::: list :::+ 1 2 3");
-    let stdout = ended.expect(0).says("differ in length").stdout;
-    assert_eq!(stdout, "echo a 1\necho '' 2\necho c 3\n");
+    user.write("sheet", "a;1\r\n ; \r\n\t\r\n;2\r\n");
+    user.write("text", "a\n \n");
+    for (line, expected) in [
+        ("--colsep ';' echo {2} :::: sheet", "echo 1\necho 2\n"),
+        ("echo :::: text ::: 1", "echo a 1\n"),
+        ("--keep-empty echo :::: text", "echo a\necho ' '\n"),
+        ("echo ::: ' '", "echo ' '\n"),
+        ("--lines cat :::: text", "cat\ncat\n"),
+        ("-n 1 --stdin cat :::: text", "cat\ncat\n"),
+    ] {
+        let ended = user.bash(&format!("worker run --dry-run {line}"));
+        assert_eq!(ended.expect(0).stdout, expected, "{line}");
+    }
+}
+
+#[test]
+fn paired_lists_lose_only_the_empty_lines_that_shift_no_partner() {
+    let user = User::new();
+    user.write("left", "a\n\n\nd\n\n \n");
+    user.write("right", "1\n2\n\n4\n\n");
+    for (line, expected) in [
+        (":::: left ::::+ right", "a 1,'' 2,d 4,"),
+        (":::: left :::+ 1 2 '' 4", "a 1,'' 2,'' '',d 4,"),
+        ("--link :::: left ::: 1 2", "a 1,'' 2,'' 1,d 2,"),
+        (
+            "--keep-empty :::: right :::+ a b c d e",
+            "1 a,2 b,'' c,4 d,'' e,",
+        ),
+    ] {
+        let line = line.replacen(":::", "echo :::", 1);
+        let stdout = user
+            .bash(&format!("worker run --dry-run {line}"))
+            .expect(0)
+            .stdout;
+        assert_eq!(stdout.replace("echo ", "").replace('\n', ","), expected);
+    }
+}
+
+#[test]
+fn paired_lists_of_different_lengths_are_refused() {
+    let user = User::new();
+    user.write("list", "a\nb\n\n");
+    for (lists, message) in [
+        ("::: a b c :::+ 1 2", "have 3 and 2 values"),
+        ("::: x ::: a :::+ b :::+ 1 2", "have 1 and 1 and 2 values"),
+        ("::: a b :::+", "have 2 and 0 values"),
+        (":::: list :::+ 1 2 3", "count only with --keep-empty"),
+    ] {
+        let ended = user.worker(&format!("run echo {lists}"));
+        assert_eq!(ended.expect(2).says(message).stdout, "");
+    }
 }
 
 #[test]

@@ -25,6 +25,14 @@ impl Terminator {
         }
     }
 
+    /// Whether `new_task --file` would skip `body` as empty.
+    fn leaves_empty(self, body: &[u8]) -> bool {
+        match self {
+            Self::Newline => str::from_utf8(body).is_ok_and(|text| text.trim().is_empty()),
+            Self::Nul => body.is_empty(),
+        }
+    }
+
     /// Whether `new_task --file` would read `body` back unchanged.
     fn can_end(self, body: &[u8]) -> bool {
         let is_cleaned = self == Self::Newline && (body.ends_with(b"\r") || body.starts_with(BOM));
@@ -96,7 +104,7 @@ fn append_items(
 
         list.extend(item);
         list.push(terminator.byte());
-        if item.is_empty() {
+        if terminator.leaves_empty(item) {
             caveats.empty_items += 1;
         }
     }

@@ -12,8 +12,8 @@ pub(super) type Values = Vec<Vec<u8>>;
 pub enum Link {
     /// `:::`: each value of this list is combined with each value of the earlier lists.
     Product,
-    /// `:::+`: the values are paired, until the shorter list ends.
-    Shortest,
+    /// `:::+`: the values are paired, and the lists must have one length.
+    Paired,
     /// `--link`: the values are paired, and the shorter list starts again.
     Longest,
 }
@@ -32,28 +32,15 @@ struct Factor {
 }
 
 impl Combinations {
-    /// Creates the iterator. Returns `None` if there would be more than [`MAX_COMBINATIONS`] combinations.
-    pub(super) fn new(lists: Vec<(Link, Values)>) -> Option<Self> {
-        let has_empty_list = lists.iter().any(|(_, values)| values.is_empty());
-
-        // Lists that are paired with each other advance together, so they form one factor of the product.
-        let mut factors: Vec<Factor> = Vec::new();
-        for (link, values) in lists {
-            match (link, factors.last_mut()) {
-                (Link::Product, _) | (_, None) => factors.push(Factor {
-                    length: values.len(),
-                    lists: vec![values],
-                }),
-                (Link::Shortest, Some(factor)) => {
-                    factor.length = factor.length.min(values.len());
-                    factor.lists.push(values);
-                }
-                (Link::Longest, Some(factor)) => {
-                    factor.length = factor.length.max(values.len());
-                    factor.lists.push(values);
-                }
-            }
-        }
+    /// Creates the iterator for the product of `factors`. The lists of one factor are paired, and a shorter one starts
+    /// again. Returns `None` if there would be more than [`MAX_COMBINATIONS`] combinations.
+    pub(super) fn new(factors: Vec<Vec<Values>>) -> Option<Self> {
+        let has_empty_list = factors.iter().flatten().any(Vec::is_empty);
+        let with_length = |lists: Vec<Values>| Factor {
+            length: lists.iter().map(Vec::len).max().unwrap_or(0),
+            lists,
+        };
+        let factors: Vec<Factor> = factors.into_iter().map(with_length).collect();
 
         let lengths = factors.iter().map(|factor| factor.length as u64);
         let product = lengths.fold(1, u64::saturating_mul);
@@ -71,13 +58,6 @@ impl Combinations {
 
     pub(super) fn total(&self) -> u64 {
         self.total
-    }
-
-    /// Whether `:::+` pairs lists of different lengths, so that the last values of the longer list are never used.
-    pub(super) fn drops_values(&self) -> bool {
-        self.factors
-            .iter()
-            .any(|factor| factor.lists.iter().any(|list| list.len() > factor.length))
     }
 }
 
@@ -107,31 +87,23 @@ impl Iterator for Combinations {
 
 #[cfg(test)]
 mod tests {
-    use super::Link::{Longest, Product, Shortest};
     use super::*;
 
-    /// Each character of a text is a value.
-    fn combine(lists: &[(Link, &str)]) -> Option<Combinations> {
-        let values = |text: &str| text.bytes().map(|byte| vec![byte]).collect();
-        Combinations::new(
-            lists
-                .iter()
-                .map(|(link, text)| (*link, values(text)))
-                .collect(),
-        )
+    /// Each text is a factor, in which `+` separates the lists. Each other character is a value.
+    fn combine(factors: &[&str]) -> Option<Combinations> {
+        let values = |list: &str| list.bytes().map(|byte| vec![byte]).collect();
+        let lists = |factor: &&str| factor.split('+').map(values).collect();
+        Combinations::new(factors.iter().map(lists).collect())
     }
 
     #[test]
     fn the_order_is_that_of_gnu_parallel() {
         for (lists, expected) in [
-            (&[(Product, "ab"), (Product, "12")][..], "a 1,a 2,b 1,b 2"),
-            (
-                &[(Product, "ab"), (Product, "12"), (Shortest, "xyz")],
-                "a 1 x,a 2 y,b 1 x,b 2 y",
-            ),
-            (&[(Longest, "abc"), (Longest, "12")], "a 1,b 2,c 1"),
-            (&[(Product, "ab"), (Product, "")], ""),
-            (&[(Longest, "ab"), (Longest, "")], ""),
+            (&["ab", "12"][..], "a 1,a 2,b 1,b 2"),
+            (&["ab", "12+xy"], "a 1 x,a 2 y,b 1 x,b 2 y"),
+            (&["abc+12"], "a 1,b 2,c 1"),
+            (&["ab", ""], ""),
+            (&["ab+"], ""),
         ] {
             let bodies: Vec<_> = combine(lists).unwrap().collect();
             assert_eq!(bodies.join(&b','), expected.as_bytes());
@@ -140,7 +112,7 @@ mod tests {
 
     #[test]
     fn a_hundred_million_are_the_limit() {
-        let digits = (Product, "0123456789");
+        let digits = "0123456789";
         let mut most = combine(&[digits; 8]).unwrap();
         assert_eq!(most.total(), MAX_COMBINATIONS);
         assert_eq!(most.nth(12).unwrap(), b"0 0 0 0 0 0 1 2");

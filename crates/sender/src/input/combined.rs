@@ -3,7 +3,7 @@
 use super::combinations::{Combinations, Link, MAX_COMBINATIONS, Values};
 use super::file::{open_list_file, read_error};
 use super::lines::LineReader;
-use super::record::{Chunk, EmptyRecords, ListRecord, READ_SIZE, Reader};
+use super::record::{BlankLines, Chunk, EmptyRecords, LineFormat, ListRecord, READ_SIZE, Reader};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{io, iter};
@@ -15,8 +15,6 @@ use wq_base::{Fault, Kind};
 const MAX_LINES: usize = 10_000_000;
 const MAX_BYTES: u64 = 256 << 20;
 
-const DROPS_VALUES: &str =
-    "the paired lists differ in length, so the last values of the longer one are left out";
 const EMPTY_LIST: &str = "one of the lists is empty, so there is no combination";
 
 #[derive(Clone, Debug)]
@@ -35,33 +33,17 @@ pub enum ValueSource {
 /// normally measured in bytes of input, so the reader reports each combination as one byte.
 pub(super) fn open(
     lists: &[CombinedList],
-    separator: u8,
+    format: &LineFormat,
     empty: EmptyRecords,
 ) -> Result<(Reader, u64), Fault> {
     // The first chunk has no records. It carries the warnings and the count of empty lines from reading the files.
     let mut remarks = Chunk::default();
-    let mut loaded = Vec::new();
-    for (index, list) in lists.iter().enumerate() {
-        // A list that is paired with another keeps its empty lines. Skipping one would give all
-        // later lines the wrong partner.
-        let empty = if is_paired(lists, index) {
-            EmptyRecords::Keep
-        } else {
-            empty
-        };
-
-        let values = match &list.source {
-            ValueSource::Words(words) => {
-                let words = words.iter().cloned();
-                words.map(OsString::into_encoded_bytes).collect()
-            }
-            ValueSource::File(path) => load(path, separator, empty, &mut remarks)
-                .map_err(|error| read_error(path, error))?,
-        };
-        loaded.push((list.link, values));
+    let mut factors = Vec::new();
+    for factor in lists.chunk_by(|_, next| next.link != Link::Product) {
+        factors.push(load_factor(factor, format, empty, &mut remarks)?);
     }
 
-    let combinations = Combinations::new(loaded).ok_or_else(|| {
+    let combinations = Combinations::new(factors).ok_or_else(|| {
         let millions = MAX_COMBINATIONS / 1_000_000;
         let text =
             format!("the lists have more than {millions} million combinations; split the job");
@@ -71,28 +53,99 @@ pub(super) fn open(
     let total = combinations.total();
     if total == 0 {
         remarks.warnings.push(EMPTY_LIST.to_owned());
-    } else if combinations.drops_values() {
-        remarks.warnings.push(DROPS_VALUES.to_owned());
     }
 
     let chunks = iter::once(remarks).chain(chunks(combinations));
     Ok((Box::new(chunks.map(Ok)), total))
 }
 
-/// Whether the values of the list at `index` are paired with those of the list before or after it.
-fn is_paired(lists: &[CombinedList], index: usize) -> bool {
-    let pairs_with_previous = |list: &CombinedList| list.link != Link::Product;
-    pairs_with_previous(&lists[index]) || lists.get(index + 1).is_some_and(pairs_with_previous)
+/// Loads one factor of the product: a single list, or `lists` whose values are paired by position.
+fn load_factor(
+    lists: &[CombinedList],
+    format: &LineFormat,
+    empty: EmptyRecords,
+    remarks: &mut Chunk,
+) -> Result<Vec<Values>, Fault> {
+    // Skipping an empty line of one paired list would give all later lines the wrong partner.
+    let is_paired = lists.len() > 1;
+    let while_reading = if is_paired { EmptyRecords::Keep } else { empty };
+    let skips_rows = is_paired && empty == EmptyRecords::Skip && format.blank != BlankLines::Data;
+
+    let mut factor = Vec::new();
+    let mut skipped = 0;
+    for list in lists {
+        factor.push(match &list.source {
+            ValueSource::Words(words) => {
+                let words = words.iter().cloned();
+                words.map(OsString::into_encoded_bytes).collect()
+            }
+            ValueSource::File(path) => {
+                let mut values = load(path, format, while_reading, remarks)
+                    .map_err(|error| read_error(path, error))?;
+                while skips_rows && values.pop_if(|last| format.blank.is_empty(last)).is_some() {
+                    skipped += 1;
+                }
+                values
+            }
+        });
+    }
+
+    let has_one_length = factor.iter().all(|values| values.len() == factor[0].len());
+    if !has_one_length && lists.last().is_some_and(|list| list.link == Link::Paired) {
+        return Err(different_lengths(&factor, skipped));
+    }
+
+    let are_files = lists
+        .iter()
+        .all(|list| matches!(list.source, ValueSource::File(_)));
+    if skips_rows && are_files && has_one_length {
+        skipped += remove_blank_rows(&mut factor, &format.blank);
+    }
+    remarks.empty += skipped;
+    Ok(factor)
+}
+
+/// Removes the positions at which all `lists`, which have one length, are blank. Returns the number of removed lines.
+fn remove_blank_rows(lists: &mut [Values], blank: &BlankLines) -> u64 {
+    let is_blank_row = |row: usize| lists.iter().all(|values| blank.is_empty(&values[row]));
+    let are_blank: Vec<bool> = (0..lists[0].len()).map(is_blank_row).collect();
+
+    let mut removed = 0;
+    for values in lists {
+        let mut rows = are_blank.iter();
+        removed += values
+            .extract_if(.., |_| rows.next() == Some(&true))
+            .count();
+    }
+    removed as u64
+}
+
+/// Returns the error for paired `lists` of different lengths, from whose ends `skipped` empty lines were removed.
+fn different_lengths(lists: &[Values], skipped: u64) -> Fault {
+    let lengths: Vec<_> = lists
+        .iter()
+        .map(|values| values.len().to_string())
+        .collect();
+    let mut text = format!(
+        "the paired lists have {} values, so a value may get the wrong partner; add what is \
+         missing, cut the longer list, or repeat the shorter list with --link",
+        lengths.join(" and ")
+    );
+
+    if skipped > 0 {
+        text.push_str("; empty last lines count only with --keep-empty");
+    }
+    Fault::new(Kind::Usage, text)
 }
 
 /// Reads all values of the list in the file at `path`. Adds its warnings and count of empty lines to `remarks`.
 fn load(
     path: &Path,
-    separator: u8,
+    format: &LineFormat,
     empty: EmptyRecords,
     remarks: &mut Chunk,
 ) -> io::Result<Values> {
-    let mut reader = LineReader::open(Blocking(open_list_file(path)?), separator, empty)?;
+    let mut reader = LineReader::open(Blocking(open_list_file(path)?), format.clone(), empty)?;
     let mut values = Values::new();
     let mut bytes = 0;
 

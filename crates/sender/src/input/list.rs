@@ -6,7 +6,7 @@ use super::file::{self, open_list_file, read_error};
 use super::filter::{self, Filter};
 use super::groups::{GroupGuard, Groups};
 use super::lines::LineReader;
-use super::record::{Chunk, EmptyRecords, Reader};
+use super::record::{Chunk, EmptyRecords, LineFormat, Reader};
 use crate::joblog::{LoggedTasks, list_mismatch};
 use crate::sent_log::SentBodies;
 use crossbeam_channel::{Receiver, Select, Sender, bounded};
@@ -38,7 +38,7 @@ pub(super) type Chunks = Receiver<Result<Chunk, Fault>>;
 pub enum ListSource {
     Lines {
         path: PathBuf,
-        separator: u8,
+        format: LineFormat,
     },
     Words {
         words: Vec<OsString>,
@@ -50,7 +50,7 @@ pub enum ListSource {
     },
     Combined {
         lists: Vec<CombinedList>,
-        separator: u8,
+        format: LineFormat,
     },
 }
 
@@ -85,7 +85,7 @@ impl ListSource {
         }
 
         let format = match self {
-            Self::Lines { separator: 0, .. } => "each terminated by NUL",
+            Self::Lines { format, .. } if format.separator == 0 => "each terminated by NUL",
             Self::Lines { .. } | Self::Words { .. } | Self::Combined { .. } => "one per line",
             Self::Csv { options, .. } if options.columns.is_some() => "as CSV",
             Self::Csv { .. } => "as CSV with a header",
@@ -295,7 +295,7 @@ impl TaskList {
 /// Returns the reader for `source`, and the input's size in bytes, which is 0 if unknown.
 fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, u64)> {
     match source {
-        ListSource::Lines { path, separator } => {
+        ListSource::Lines { path, format } => {
             let file = open_list_file(path)?;
             let metadata = file.metadata()?;
             let size = if metadata.is_file() {
@@ -304,8 +304,8 @@ fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, 
                 0
             };
 
-            let separator = *separator;
-            let open = move || LineReader::open(Blocking(file), separator, empty);
+            let format = format.clone();
+            let open = move || LineReader::open(Blocking(file), format, empty);
             Ok((deferred(open), size))
         }
         ListSource::Words { words, separator } => {
@@ -318,11 +318,11 @@ fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, 
             let mut text = words.join(separator);
             text.push(*separator);
             let size = text.len() as u64;
-            let reader = LineReader::new(Cursor::new(text), *separator, empty);
+            let reader = LineReader::new(Cursor::new(text), LineFormat::exact(*separator), empty);
             Ok((Box::new(reader), size))
         }
-        ListSource::Combined { lists, separator } => {
-            combined::open(lists, *separator, empty).map_err(io::Error::other)
+        ListSource::Combined { lists, format } => {
+            combined::open(lists, format, empty).map_err(io::Error::other)
         }
         ListSource::Csv { path, options } => {
             let file = open_list_file(path)?;

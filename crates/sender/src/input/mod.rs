@@ -24,4 +24,4 @@ pub use list::ListSource;
 pub(crate) use list::{Selection, TaskList};
 pub(crate) use pending::{Pending, PendingTask};
 pub(crate) use record::Chunk;
-pub use record::{EmptyRecords, ListRecord};
+pub use record::{BlankLines, EmptyRecords, LineFormat, ListRecord};

@@ -19,6 +19,46 @@ pub enum EmptyRecords {
     Keep,
 }
 
+/// What a line stands for that has only whitespace and column separators.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BlankLines {
+    /// A value like any other, as in a text.
+    Data,
+    /// An empty line, as a spreadsheet saves its empty rows.
+    Empty { column_separator: Option<String> },
+}
+
+impl BlankLines {
+    /// Whether `line` is empty, or counts as empty.
+    pub fn is_empty(&self, line: &[u8]) -> bool {
+        let Self::Empty { column_separator } = self else {
+            return line.is_empty();
+        };
+
+        let is_blank = |text: &str| text.trim_start().is_empty();
+        str::from_utf8(line).is_ok_and(|line| match column_separator {
+            Some(separator) => line.split(separator).all(is_blank),
+            None => is_blank(line),
+        })
+    }
+}
+
+/// How a list is split into records.
+#[derive(Clone, Debug)]
+pub struct LineFormat {
+    /// The byte that ends a record: newline or NUL. A carriage return before a newline is dropped.
+    pub separator: u8,
+    pub blank: BlankLines,
+}
+
+impl LineFormat {
+    /// Returns the format in which only a record without any byte is empty.
+    pub fn exact(separator: u8) -> Self {
+        let blank = BlankLines::Data;
+        Self { separator, blank }
+    }
+}
+
 /// The records (task bodies) from one read of a list, with the counts and warnings of that read.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Chunk {

@@ -63,3 +63,38 @@ fn empty_tasks_have_results_and_are_resumed() {
     assert_eq!(send(&admin, "a\n\n", &line).stdout, "<a>\n<>\n");
     assert_eq!(send(&admin, "a\n\nb\n", &line).stdout, "<b>\n");
 }
+
+#[test]
+fn a_line_of_whitespace_is_empty_unless_it_is_data() {
+    let admin = Admin::new(env::shared(), "blank");
+    let bodies = || String::from_utf8(admin.bodies().join(&b'|')).unwrap();
+    for (list, line, expected) in [
+        ("a\n \t\r\n\u{a0}\n,\n ", "-f", "a|,"),
+        ("a\n \n", "--keep-empty -f", "a| "),
+        ("a\n \n", "-n2 -f", "a\n \n"),
+        ("a\0 \0", "-0f", "a| "),
+    ] {
+        let ended = send(&admin, list, &format!("--quiet {line}"));
+        assert_eq!((&*bodies(), &*ended.stderr), (expected, ""), "{line}");
+    }
+
+    env::new_task(env::shared(), &admin.queue, &["--each", "a", " "]).expect(0);
+    assert_eq!(bodies(), "a| ");
+}
+
+#[test]
+fn a_log_that_counts_a_blank_line_is_resumed_with_the_option_that_its_refusal_names() {
+    let admin = Admin::new(env::shared(), "logged-blank");
+    let _worker = env::worker(env::shared(), &admin.queue, &["--", "echo", "<{}>"]);
+    let log = Scratch::path("log");
+    let line = format!("-wk --resume --joblog {} -f", log.as_str());
+    let keeping = format!("--keep-empty {line}");
+    send(&admin, "a\n \nb\n", &keeping);
+
+    let longer = Scratch::file("list", "a\n \nb\nc\n");
+    let arguments: Vec<&str> = line.split(' ').chain([longer.as_str()]).collect();
+    env::new_task(env::shared(), &admin.queue, &arguments)
+        .expect(78)
+        .says("add --keep-empty");
+    assert_eq!(send(&admin, "a\n \nb\nc\n", &keeping).stdout, "<c>\n");
+}

@@ -11,8 +11,6 @@ const CARRIAGE_RETURN: &str =
 const INNER_BOM: &str = "contains a byte order mark (U+FEFF); if the list was joined \
     from several files, one of the files lacks its last newline, \
     and two lines are sent as one task";
-const BLANK: &str =
-    "has only spaces or tabs, but is sent; to skip such lines, use `grep '[^[:space:]]'`";
 const TRAILING_SPACE: &str = "ends with a space, which is sent as part of it";
 
 /// The no-break space, which often ends text that was copied from a web page or a spreadsheet.
@@ -54,16 +52,12 @@ fn hidden_line_end(line: &[u8]) -> Option<&'static str> {
     })
 }
 
-/// Returns a warning if `line` has whitespace that an editor does not show. A tab after text is
-/// accepted, because it marks an empty last column.
+/// Returns a warning if text ends with a space, which an editor does not show. A tab is accepted, because it marks an
+/// empty last column.
 fn hidden_space(line: &[u8]) -> Option<&'static str> {
-    if !line.is_empty() && line.trim_ascii_end().is_empty() {
-        Some(BLANK)
-    } else if line.ends_with(b" ") || line.ends_with(NO_BREAK_SPACE) {
-        Some(TRAILING_SPACE)
-    } else {
-        None
-    }
+    let ends_with_space = line.ends_with(b" ") || line.ends_with(NO_BREAK_SPACE);
+    let has_text = !line.trim_ascii_end().is_empty();
+    (ends_with_space && has_text).then_some(TRAILING_SPACE)
 }
 
 /// Returns a warning if `first_line` opens a JSON document of several lines.

@@ -2,7 +2,7 @@
 
 mod doubts;
 
-use super::record::{Chunk, EmptyRecords, ListRecord, READ_SIZE, too_large};
+use super::record::{Chunk, EmptyRecords, LineFormat, ListRecord, READ_SIZE, too_large};
 use crate::bounded_line;
 use crate::bounded_line::{LineEnd, MAX_LINE, without_boms};
 use doubts::Doubts;
@@ -23,8 +23,7 @@ const MAX_CONSECUTIVE_NULS: u32 = 1_000_000;
 pub(super) struct LineReader<R> {
     /// The list, followed by its converted text if its lines turn out to end with carriage returns.
     input: BufReader<Chain<R, Cursor<Vec<u8>>>>,
-    /// The byte that ends a record: newline or NUL. A carriage return before a newline is dropped.
-    separator: u8,
+    format: LineFormat,
     empty: EmptyRecords,
     /// The maximum length of a record in bytes.
     max: usize,
@@ -41,14 +40,14 @@ impl LineReader<Box<dyn Read + Send>> {
     /// Creates a reader for a file or a pipe, whose lines may be in UTF-16. Blocks until the first byte has arrived.
     pub(super) fn open(
         input: impl Read + Send + 'static,
-        separator: u8,
+        format: LineFormat,
         empty: EmptyRecords,
     ) -> io::Result<Self> {
-        let input = match separator {
+        let input = match format.separator {
             b'\n' => decode(BufReader::with_capacity(READ_SIZE, input))?,
             _ => Box::new(input),
         };
-        Ok(Self::new(input, separator, empty))
+        Ok(Self::new(input, format, empty))
     }
 }
 
@@ -61,10 +60,10 @@ impl<R: Read> Iterator for LineReader<R> {
 }
 
 impl<R: Read> LineReader<R> {
-    pub(super) fn new(input: R, separator: u8, empty: EmptyRecords) -> Self {
+    pub(super) fn new(input: R, format: LineFormat, empty: EmptyRecords) -> Self {
         Self {
             input: BufReader::with_capacity(READ_SIZE, input.chain(Cursor::default())),
-            separator,
+            format,
             empty,
             max: MAX_LINE,
             count: 0,
@@ -87,11 +86,12 @@ impl<R: Read> LineReader<R> {
 
         loop {
             let mut body = Vec::new();
-            let end = bounded_line::read(&mut self.input, self.separator, self.max, &mut body)?;
+            let end =
+                bounded_line::read(&mut self.input, self.format.separator, self.max, &mut body)?;
 
             // Carriage returns end lines only in a list without any newline, because a file name may contain one.
             let is_whole_list = mem::take(&mut self.at_start) && end == LineEnd::EndOfInput;
-            if is_whole_list && self.separator == b'\n' && body.contains(&b'\r') {
+            if is_whole_list && self.format.separator == b'\n' && body.contains(&b'\r') {
                 self.reread_with_newlines(body);
                 continue;
             }
@@ -100,11 +100,11 @@ impl<R: Read> LineReader<R> {
             match end {
                 LineEnd::Separator => {
                     body.pop();
-                    let (body, terminator) = self.strip_and_warn(&mut chunk, body);
+                    let (body, terminator) = self.strip(body);
                     self.push(&mut chunk, body, terminator)?;
                 }
                 LineEnd::EndOfInput => {
-                    let (body, terminator) = self.strip_and_warn(&mut chunk, body);
+                    let (body, terminator) = self.strip(body);
                     // The text after the last separator is a record only if it is not empty.
                     if !body.is_empty() {
                         self.push(&mut chunk, body, terminator)?;
@@ -123,7 +123,7 @@ impl<R: Read> LineReader<R> {
                 }
             }
 
-            let has_buffered_record = memchr(self.separator, self.input.buffer()).is_some();
+            let has_buffered_record = memchr(self.format.separator, self.input.buffer()).is_some();
             if !has_buffered_record {
                 return Ok(Some(chunk));
             }
@@ -143,7 +143,7 @@ impl<R: Read> LineReader<R> {
     /// Skips the rest of an oversized record and returns the number of bytes skipped.
     fn skip_record(&mut self) -> io::Result<u64> {
         let mut rest = self.input.by_ref().take(MAX_SKIPPED - self.max as u64);
-        let skipped = rest.skip_until(self.separator)?;
+        let skipped = rest.skip_until(self.format.separator)?;
 
         if rest.limit() == 0 {
             let text = format!(
@@ -156,34 +156,26 @@ impl<R: Read> LineReader<R> {
         Ok(skipped as u64)
     }
 
-    /// Removes a line's byte order mark and carriage return, and adds any warnings about the line to `chunk`. Returns
-    /// the body and its terminator.
-    fn strip_and_warn(&mut self, chunk: &mut Chunk, mut body: Vec<u8>) -> (Vec<u8>, &'static [u8]) {
+    /// Removes a line's byte order marks and carriage return. Returns the body and its terminator.
+    fn strip(&self, mut body: Vec<u8>) -> (Vec<u8>, &'static [u8]) {
         // NUL-terminated records are taken as they are.
-        if self.separator != b'\n' {
+        if self.format.separator != b'\n' {
             return (body, b"\0");
         }
 
         let marks = body.len() - without_boms(&body).len();
         body.drain(..marks);
 
-        let mut terminator: &'static [u8] = b"\n";
-        if body.last() == Some(&b'\r') {
-            body.pop();
-            terminator = b"\r\n";
+        match body.pop_if(|byte| *byte == b'\r') {
+            Some(_) => (body, b"\r\n"),
+            None => (body, b"\n"),
         }
-
-        let task_number = self.count + 1;
-        if let Some(warning) = self.doubts.new_warning(task_number, &body) {
-            chunk.warnings.push(warning);
-        }
-        (body, terminator)
     }
 
     fn push(&mut self, chunk: &mut Chunk, body: Vec<u8>, end: &'static [u8]) -> io::Result<()> {
         if !body.is_empty() {
             self.consecutive_nuls = 0;
-        } else if self.separator == b'\0' {
+        } else if self.format.separator == b'\0' {
             self.consecutive_nuls += 1;
             if self.consecutive_nuls > MAX_CONSECUTIVE_NULS {
                 let text = format!("it has more than {MAX_CONSECUTIVE_NULS} NUL bytes in a row");
@@ -191,13 +183,20 @@ impl<R: Read> LineReader<R> {
             }
         }
 
-        if body.is_empty() && self.empty == EmptyRecords::Skip {
+        if self.empty == EmptyRecords::Skip && self.format.blank.is_empty(&body) {
             chunk.empty += 1;
-        } else {
-            self.count += 1;
-            let number = self.count;
-            chunk.records.push_back(ListRecord::new(number, body, end));
+            return Ok(());
         }
+
+        self.count += 1;
+        if self.format.separator == b'\n' {
+            chunk
+                .warnings
+                .extend(self.doubts.new_warning(self.count, &body));
+        }
+        chunk
+            .records
+            .push_back(ListRecord::new(self.count, body, end));
         Ok(())
     }
 }

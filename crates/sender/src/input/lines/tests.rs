@@ -14,7 +14,11 @@ impl Read for Trickle<'_> {
 }
 
 fn read(input: &[u8], separator: u8, step: usize) -> (Vec<ListRecord>, u64) {
-    let mut records = LineReader::new(Trickle(input, step), separator, EmptyRecords::Skip);
+    let mut records = LineReader::new(
+        Trickle(input, step),
+        LineFormat::exact(separator),
+        EmptyRecords::Skip,
+    );
     let mut all = Vec::new();
     let mut bytes = 0;
     while let Some(chunk) = records.next_chunk().unwrap() {
@@ -51,7 +55,7 @@ fn a_short_first_line_does_not_wait_for_more_input() {
     let (pipe, mut writer) = io::pipe().unwrap();
     io::Write::write_all(&mut writer, b"a\n").unwrap();
 
-    let mut reader = LineReader::open(pipe, b'\n', EmptyRecords::Skip).unwrap();
+    let mut reader = LineReader::open(pipe, LineFormat::exact(b'\n'), EmptyRecords::Skip).unwrap();
     assert_eq!(reader.next().unwrap().unwrap().records[0].body, b"a");
 }
 
@@ -66,8 +70,11 @@ fn a_record_that_no_broker_takes_is_passed_over_without_being_kept() {
     let long = "x".repeat(1 << 20);
     let input = format!("ok\n{long}\nnext\nyyyyyyyyyyy\nlast");
     for step in [1000, 1 << 21] {
-        let mut records =
-            LineReader::new(Trickle(input.as_bytes(), step), b'\n', EmptyRecords::Skip);
+        let mut records = LineReader::new(
+            Trickle(input.as_bytes(), step),
+            LineFormat::exact(b'\n'),
+            EmptyRecords::Skip,
+        );
         records.max = 10;
         let mut all = Chunk::default();
         while let Some(chunk) = records.next_chunk().unwrap() {

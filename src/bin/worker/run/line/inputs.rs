@@ -15,7 +15,7 @@ pub fn split(request: &RunRequest) -> Result<(&[OsString], Vec<CombinedList>), S
     let (plain_link, paired_link) = if request.list.is_linked {
         (Link::Longest, Link::Longest)
     } else {
-        (Link::Product, Link::Shortest)
+        (Link::Product, Link::Paired)
     };
 
     // The files of `-a` come first.
@@ -57,7 +57,10 @@ pub fn split(request: &RunRequest) -> Result<(&[OsString], Vec<CombinedList>), S
 /// after it, so that there are no inputs. Fails with a usage error.
 pub fn list_config(args: &JobArgs, lists: Vec<CombinedList>) -> Result<Option<ListConfig>, String> {
     let separator = if args.has_nul_list { b'\0' } else { b'\n' };
-    let named_source = args.list.source(separator);
+    let format = args
+        .list
+        .line_format(separator, args.worker.command.blank_lines());
+    let named_source = args.list.source(format.clone());
     if named_source.is_some() && !lists.is_empty() {
         let option = if args.list.csv.is_some() {
             "--csv"
@@ -74,18 +77,28 @@ pub fn list_config(args: &JobArgs, lists: Vec<CombinedList>) -> Result<Option<Li
 
     let is_empty =
         |list: &CombinedList| matches!(&list.source, ValueSource::Words(words) if words.is_empty());
-    if lists.iter().any(is_empty) {
+    // A list without words is an error if its partner has values, which shows only when the lists are loaded.
+    let has_pairs = lists.iter().skip(1).any(|list| list.link == Link::Paired);
+    let has_no_inputs = if has_pairs {
+        lists.iter().all(is_empty)
+    } else {
+        lists.iter().any(is_empty)
+    };
+    if has_no_inputs {
         return Ok(None);
     }
 
-    let lines = |path| ListSource::Lines { path, separator };
+    let lines = |path| ListSource::Lines {
+        path,
+        format: format.clone(),
+    };
     let source = match &lists[..] {
         [] => named_source.unwrap_or_else(|| lines("-".into())),
         [only] => match &only.source {
             ValueSource::File(path) => lines(path.clone()),
             ValueSource::Words(words) => return Ok(Some(of_words(words.clone(), args))),
         },
-        _ => ListSource::Combined { lists, separator },
+        _ => ListSource::Combined { lists, format },
     };
 
     Ok(Some(ListConfig {
