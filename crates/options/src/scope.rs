@@ -8,7 +8,7 @@ use crate::GivenOption;
 const SCOPES: [(Scope, &str); 9] = [
     (
         Scope::List,
-        "file csv csv-separator csv-header csv-columns csv-no-quotes group keep-empty null",
+        "file csv csv-separator csv-header csv-columns csv-no-quotes csv-quotes group keep-empty null",
     ),
     (
         Scope::Creation,

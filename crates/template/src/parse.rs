@@ -142,6 +142,15 @@ impl Syntax {
             .any(|segment| !matches!(segment, Segment::Text(_) | Segment::Out(_)))
     }
 
+    /// Returns the text between the braces of each named placeholder in `argument`.
+    pub fn field_names(&self, argument: &[u8]) -> Vec<String> {
+        let name = |segment| match segment {
+            Segment::Field(name) => Some(name),
+            _ => None,
+        };
+        self.parse(argument).into_iter().filter_map(name).collect()
+    }
+
     /// Whether `argument` has the `{out}` of `--output`.
     pub fn has_out(&self, argument: &[u8]) -> bool {
         self.parse(argument)

@@ -153,7 +153,8 @@ impl NewTaskArgs {
             let blank = BlankLines::Empty {
                 column_separator: None,
             };
-            return self.list.source(self.list.line_format(separator, blank));
+            let format = self.list.line_format(separator, blank);
+            return self.list.source(format, Vec::new());
         }
 
         let words = self.each.clone();

@@ -36,8 +36,8 @@ pub struct ListArgs {
     /// Send each row of a CSV file as a JSON object; `-` is stdin
     ///
     /// The header row supplies the keys, and all values are strings. The separator (comma, semicolon or tab) is
-    /// detected, and title lines above the header row are skipped. If FILE is a regular file, it is checked for
-    /// errors before anything is sent. See `worker --fields`.
+    /// detected, and title lines above the header row are skipped. A file whose header could be data is refused.
+    /// If FILE is a regular file, it is checked for errors before anything is sent. See `worker --fields`.
     ///
     /// The spaces around a value are removed, unless the value is in quotes.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, group = "list", help_heading = "Bulk")]
@@ -62,11 +62,15 @@ pub struct ListArgs {
     /// Every value then loses the spaces around it. To keep them, use --file and the worker's --colsep instead.
     #[arg(long, requires = "csv", conflicts_with = "file", help_heading = "Bulk")]
     csv_no_quotes: bool,
+
+    /// With --csv: accept a quoted value with both tabs and line breaks, which may also be rows between stray quotes
+    #[arg(long, requires = "csv", conflicts_with_all = ["file", "csv_no_quotes"], help_heading = "Bulk")]
+    csv_quotes: bool,
 }
 
 impl ListArgs {
     /// The IDs of these options in clap.
-    pub(super) const IDS: [&str; 8] = [
+    pub(super) const IDS: [&str; 9] = [
         "file",
         "group",
         "keep_empty",
@@ -75,10 +79,12 @@ impl ListArgs {
         "csv_header",
         "csv_columns",
         "csv_no_quotes",
+        "csv_quotes",
     ];
 
-    /// Returns the list of `--file`, whose records have this `format`, or of `--csv`.
-    pub fn source(&self, format: LineFormat) -> Option<ListSource> {
+    /// Returns the list of `--file`, whose records have this `format`, or of `--csv`, whose header has the
+    /// `used_columns` of the command.
+    pub fn source(&self, format: LineFormat, used_columns: Vec<String>) -> Option<ListSource> {
         if let Some(path) = self.file.clone() {
             return Some(ListSource::Lines { path, format });
         }
@@ -89,9 +95,12 @@ impl ListArgs {
             columns: self.csv_columns.clone().map(|names| names.0),
             quotes: if self.csv_no_quotes {
                 Quotes::Literal
-            } else {
+            } else if self.csv_quotes {
                 Quotes::Enclose
+            } else {
+                Quotes::Checked
             },
+            used_columns,
         };
         let path = self.csv.clone()?;
         Some(ListSource::Csv { path, options })

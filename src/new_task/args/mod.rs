@@ -41,7 +41,7 @@ pub struct NewTaskArgs {
     body_file: Option<PathBuf>,
 
     /// Send each WORD as a task, as in `--each *.jpg`; if a name may begin with a dash, write `--each ./*`
-    #[arg(long, value_name = "WORD", value_hint = ValueHint::FilePath, num_args = 1.., conflicts_with_all = ["words", "body_file", "id", "file"], group = "list", help_heading = "Bulk", conflicts_with_all = ["csv_separator", "csv_header", "csv_columns", "csv_no_quotes"])]
+    #[arg(long, value_name = "WORD", value_hint = ValueHint::FilePath, num_args = 1.., conflicts_with_all = ["words", "body_file", "id", "file"], group = "list", help_heading = "Bulk", conflicts_with_all = ["csv_separator", "csv_header", "csv_columns", "csv_no_quotes", "csv_quotes"])]
     each: Vec<OsString>,
 
     #[command(flatten)]

@@ -102,6 +102,19 @@ fn paired_lists_of_different_lengths_are_refused() {
 }
 
 #[test]
+fn the_header_is_the_first_line_with_the_columns_of_the_command_and_its_output() {
+    let user = User::new();
+    user.write("rows", "file,rows.csv\n\n[Data],\nfile,id\na.jpg,x\n");
+    for line in ["echo {file.} {ID}", "--output {id} 'echo {file.} x' {out}"] {
+        let ended = user
+            .bash(&format!("worker run --dry-run --csv rows {line}"))
+            .expect(0);
+        assert!(ended.stdout.starts_with("echo a x"), "{ended}");
+        assert_eq!(ended.stderr, "");
+    }
+}
+
+#[test]
 fn too_many_combinations_are_refused_before_a_job_exists() {
     let user = User::new();
     user.bash("worker run echo ::: {1..1000} ::: {1..1000} ::: {0..100}")

@@ -93,10 +93,10 @@ fn a_pipe_is_sent_as_it_arrives_up_to_its_first_error() {
 fn doubts_about_the_layout_are_printed_despite_quiet() {
     let broker = env::shared();
     let admin = Admin::new(broker, "csv-quiet");
-    let file = Scratch::file("table", "a.jpg,640\nb.jpg,800\n");
+    let file = Scratch::file("table", "By,Anna\nfile,width\na.jpg,640\n");
     env::new_task(broker, &admin.queue, &["--quiet", "--csv", file.as_str()])
         .expect(0)
-        .says("looks like data");
+        .says("looks like a header");
 }
 
 #[test]

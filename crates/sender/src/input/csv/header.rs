@@ -224,14 +224,8 @@ impl Header {
 
 /// Skips blank rows, and returns the first row with content, which is the header. Fails if there is none.
 fn read_first_filled_row(rows: &mut Rows<impl Read>) -> io::Result<Row> {
-    let mut row = Row::default();
-    while row.is_blank() {
-        let has_row = rows.read(&mut row)?;
-        if !has_row {
-            return Err(malformed(row.line, "the input ends before its header"));
-        }
-    }
-    Ok(row)
+    let row = rows.read_filled()?;
+    row.ok_or_else(|| malformed(rows.line(), "the input ends before its header"))
 }
 
 /// Returns the error for a header on `line` that has two columns called `name`.

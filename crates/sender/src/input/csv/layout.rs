@@ -1,9 +1,10 @@
 //! Detects the separator and the header line from the start of a file. If two interpretations are plausible, detection
-//! fails and names the option that chooses between them. A weaker doubt causes only a warning.
+//! fails and names the option that chooses between them.
 
-use super::candidate::Candidate;
-use super::rows::{Quotes, malformed};
-use super::sample::{read_lines, sample_rows};
+use super::candidate::{Candidate, is_typical, names_values};
+use super::named;
+use super::rows::{NO_HEADER_ADVICE, Quotes, malformed};
+use super::sample::{Cell, read_lines, sample_rows};
 use crate::input::json_advice::pipeline;
 use std::cmp::Reverse;
 use std::io::{self, Read};
@@ -11,7 +12,7 @@ use std::io::{self, Read};
 const SEPARATORS: &[u8] = b",;\t";
 
 /// The number of lines at the start of a CSV file that are examined to detect its separator and header.
-const SAMPLE_LINES: u64 = 32;
+pub(super) const SAMPLE_LINES: u64 = 32;
 
 /// What the user has specified about the format of a CSV file, with the `--csv-*` options.
 #[derive(Clone, Debug, Default)]
@@ -21,11 +22,13 @@ pub struct CsvOptions {
     /// The column names from `--csv-columns`. If they are given without `header_line`, the file has no header.
     pub columns: Option<Vec<String>>,
     pub quotes: Quotes,
+    /// The named placeholders of the command, without their braces.
+    pub used_columns: Vec<String>,
 }
 
 impl CsvOptions {
     /// Whether the header has to be found, because the user has given neither its line nor the column names.
-    fn seeks_header(&self) -> bool {
+    pub(super) fn seeks_header(&self) -> bool {
         self.header_line.is_none() && self.columns.is_none()
     }
 }
@@ -35,13 +38,9 @@ pub(super) struct Layout {
     pub separator: u8,
     /// The number of the first line to read. The table starts with the first non-blank row at or after this line.
     pub first_line: u64,
-    /// Why the chosen header may be the wrong row. The text continues a warning that names the header.
-    pub header_doubt: Option<String>,
-    /// Whether the first row looks like a header (words above a column of numbers), although
-    /// `--csv-columns` implies that the file has none.
-    pub starts_with_words: bool,
-    /// For each column, whether it holds numbers. This is used to recognise a row of units, such as `kg`, below the
-    /// header. The vector is empty if the columns were not examined, or if the first data row may itself be a header.
+    /// Whether the first row that is sent looks like a header: it has words above a column of numbers or paths.
+    pub starts_with_names: bool,
+    /// For each column, whether it holds numbers, or empty if unknown. This helps to recognise a row of units.
     pub number_columns: Vec<bool>,
     pub warnings: Vec<String>,
 }
@@ -64,31 +63,35 @@ impl Layout {
         Ok(())
     }
 
-    /// Takes the separator and the header from `table`, the chosen reading of the sample, with any doubts about them.
-    fn adopt(&mut self, table: &Candidate, options: &CsvOptions) -> io::Result<()> {
-        self.separator = table.separator;
-
-        let mut first_row_may_be_header = false;
+    /// Takes the separator and the header from `candidate`, the chosen reading of the sample.
+    fn adopt(&mut self, candidate: &Candidate, options: &CsvOptions) {
+        self.separator = candidate.separator;
         if options.seeks_header() {
-            table.check_header()?;
-            self.first_line = table.header_line().unwrap_or(self.first_line);
-            self.header_doubt = table.header_doubt();
-
-            if let Some(line) = table.names_above_numbers() {
-                first_row_may_be_header = true;
-                self.warnings.push(format!(
-                    "line {line} could be the header, but is sent as a task (--csv-header)"
-                ));
-            }
-        } else if options.header_line.is_none() {
-            self.starts_with_words = table.starts_with_words();
-            first_row_may_be_header = self.starts_with_words;
+            self.first_line = candidate.header_line().unwrap_or(self.first_line);
         }
 
-        if !first_row_may_be_header {
-            self.number_columns = table.number_columns();
+        if let Some(title) = candidate.title.first() {
+            let line = self.first_line;
+            self.warnings.push(format!(
+                "using line {line} as the header, and skipping the title above it; if line {0} is \
+                 the header, use --csv-header {0}, or else confirm with --csv-header {line}; \
+                 {NO_HEADER_ADVICE}",
+                title.line
+            ));
         }
-        Ok(())
+
+        let has_header = options.columns.is_none() || options.header_line.is_some();
+        if let Some([first, rest @ ..]) = candidate.table.get(usize::from(has_header)..) {
+            let is_full = first.value_count() >= candidate.table[0].value_count();
+            self.starts_with_names =
+                options.header_line.is_none() && is_full && names_values(first, rest);
+
+            let is_number = |value: &str| Cell::of(value) == Cell::Number;
+            let columns = 0..first.fields.len();
+            self.number_columns = columns
+                .map(|column| is_typical(rest, column, is_number))
+                .collect();
+        }
     }
 }
 
@@ -102,8 +105,7 @@ pub(super) fn detect(
     let mut layout = Layout {
         separator: options.separator.unwrap_or(SEPARATORS[0]),
         first_line: options.header_line.unwrap_or(1),
-        header_doubt: None,
-        starts_with_words: false,
+        starts_with_names: false,
         number_columns: Vec::new(),
         warnings: Vec::new(),
     };
@@ -114,31 +116,45 @@ pub(super) fn detect(
 
     let lines = SAMPLE_LINES.saturating_add(options.header_line.unwrap_or(0));
     let sample = read_lines(input, lines, consumed)?;
-    layout.check_for_json(sample, options)?;
 
     // The first line may declare the separator, in which case the table starts below it.
     let declared_in_file = declared_separator(sample);
     if declared_in_file.is_some() && options.header_line.is_none() {
         layout.first_line = 2;
     }
+    let known_separator = options.separator.or(declared_in_file);
+
+    // A line with all columns of the command leaves nothing to guess. Without such a line, each input will fail, with an
+    // error that lists the columns of the likeliest header.
+    if let Some(candidate) = named::find_table(input, consumed, known_separator, options)? {
+        layout.adopt(&candidate, options);
+        // The header is certain, so the row below it cannot be the header.
+        layout.starts_with_names = false;
+        return Ok(layout);
+    }
+
+    let sample = read_lines(input, lines, consumed)?;
+    layout.check_for_json(sample, options)?;
 
     // Parse the sample with the known separator, or else with each possible separator to find the best.
     let first_line = layout.first_line;
     let parse = |separator| {
-        let rows = sample_rows(sample, separator, options.quotes, first_line);
+        let rows = sample_rows(sample, separator, options.quotes, first_line).collect();
         if options.seeks_header() {
             Candidate::with_likeliest_header(separator, rows)
         } else {
             Candidate::new(separator, rows)
         }
     };
-    let known_separator = options.separator.or(declared_in_file);
-    let table = match known_separator {
+    let candidate = match known_separator {
         Some(separator) => parse(separator),
         None => best_candidate(parse, &mut layout.warnings)?,
     };
 
-    layout.adopt(&table, options)?;
+    if options.seeks_header() {
+        candidate.check_header()?;
+    }
+    layout.adopt(&candidate, options);
     Ok(layout)
 }
 

@@ -1,11 +1,12 @@
 //! Reads `--csv`, where each row becomes a JSON object keyed by the header.
 //!
-//! The input passes through `rows` and `header`. Before that, `layout` parses a `sample` from
-//! the start of the input with each possible separator, and chooses the best `candidate`.
+//! The input passes through `rows` and `header`. Before that, `layout` finds the separator and the header in a `sample`
+//! from the start of the input: by the columns that the command has `named`, or else by choosing the best `candidate`.
 
 mod candidate;
 mod header;
 mod layout;
+mod named;
 mod rows;
 mod sample;
 #[cfg(test)]
@@ -16,15 +17,15 @@ pub use rows::Quotes;
 
 use super::record::{Chunk, EmptyRecords, ListRecord, READ_SIZE};
 use header::Header;
-use rows::{QUOTES_ADVICE, Row, Rows};
+use layout::Layout;
+use rows::{QUOTES_ADVICE, Row, Rows, malformed};
 use sample::Cell;
 use std::fs::File;
 use std::io::{self, BufReader, Cursor, Read, Seek as _, SeekFrom};
 use wq_base::decode;
 
 const REPEATS_HEADER: &str = "repeats the header, but is sent as a task";
-const MERGES_ROWS: &str =
-    "starts a quoted value that seems to contain further rows, which are sent as one task";
+const HAS_UNITS: &str = "looks like a row of units, but is sent as a task";
 
 /// Checks every row of a regular file, then rewinds it. Returns its size as UTF-8.
 pub(super) fn validate(mut file: &File, options: &CsvOptions) -> io::Result<u64> {
@@ -40,7 +41,8 @@ pub(super) fn validate(mut file: &File, options: &CsvOptions) -> io::Result<u64>
 pub(super) struct CsvReader {
     rows: Rows<Box<dyn Read + Send>>,
     header: Header,
-    separator: u8,
+    layout: Layout,
+    quotes: Quotes,
     empty: EmptyRecords,
     /// The current row, whose buffers are reused.
     row: Row,
@@ -48,10 +50,6 @@ pub(super) struct CsvReader {
     count: u64,
     /// How many empty fields the first data row has beyond the header's last column. `None` until that row is read.
     first_surplus: Option<usize>,
-    /// Whether the first row looks like a header, although `--csv-columns` implies that the file has none.
-    starts_with_words: bool,
-    /// For each column, whether it holds numbers, or empty if unknown. This helps to recognise a row of units.
-    number_columns: Vec<bool>,
     warnings: Vec<String>,
     /// The kinds of suspicious rows that have been warned about.
     reported_doubts: Vec<&'static str>,
@@ -67,30 +65,25 @@ impl CsvReader {
     ) -> io::Result<Self> {
         let mut input = decode(BufReader::with_capacity(READ_SIZE, input))?;
         let mut consumed = Vec::new();
-        let layout = layout::detect(&mut input, options, &mut consumed)?;
+        let mut layout = layout::detect(&mut input, options, &mut consumed)?;
 
         // Start again from the beginning, by putting back the bytes that the detection has consumed.
         let input: Box<dyn Read + Send> = Box::new(Cursor::new(consumed).chain(input));
         let mut rows = Rows::new(input, layout.separator, options.quotes, layout.first_line);
         let header = Header::read(&mut rows, options)?;
 
-        let mut warnings = Vec::new();
-        if let (Some(description), Some(doubt)) = (header.describe(), layout.header_doubt) {
-            warnings.push(format!("{description}, {doubt}"));
-        }
-        warnings.extend(layout.warnings);
+        let mut warnings = std::mem::take(&mut layout.warnings);
         warnings.extend(header.replacement_warning(options));
 
         Ok(Self {
             rows,
             header,
-            separator: layout.separator,
+            layout,
+            quotes: options.quotes,
             empty: EmptyRecords::Skip,
             row: Row::default(),
             count: 0,
             first_surplus: None,
-            starts_with_words: layout.starts_with_words,
-            number_columns: layout.number_columns,
             warnings,
             reported_doubts: Vec::new(),
             error: None,
@@ -107,6 +100,7 @@ impl CsvReader {
     fn read_row(&mut self) -> io::Result<bool> {
         let has_row = self.rows.read(&mut self.row)?;
         if has_row && (!self.row.is_blank() || self.row.starts_file) {
+            self.check_quotes()?;
             self.header.check(&self.row)?;
         }
         Ok(has_row)
@@ -147,12 +141,21 @@ impl CsvReader {
         Ok(())
     }
 
-    /// Whether a stray quote may have merged several CSV rows into the current row, judging by a value that spans lines
-    /// and contains the separator. Always false for a comma or semicolon, which are normal in multi-line text.
-    fn may_have_merged_rows(&self) -> bool {
-        let is_merged =
-            |value: &str| value.contains('\n') && value.contains(char::from(self.separator));
-        !b",;".contains(&self.separator) && self.row.values().any(is_merged)
+    /// Fails if stray quotes may have joined several rows, judging by a value that spans lines and contains the
+    /// separator. A comma or semicolon proves nothing, because both are normal in text of several lines.
+    fn check_quotes(&self) -> io::Result<()> {
+        let separator = char::from(self.layout.separator);
+        let is_checked = self.quotes == Quotes::Checked && !",;".contains(separator);
+        let has_rows = |value: &str| value.contains('\n') && value.contains(separator);
+        if !is_checked || !self.row.values().any(has_rows) {
+            return Ok(());
+        }
+
+        let cause = format!(
+            "a quoted value seems to contain further rows; {QUOTES_ADVICE}; if it is one value, \
+             use --csv-quotes"
+        );
+        Err(malformed(self.row.line, cause))
     }
 
     /// Whether the current row starts with a label such as `Total:`.
@@ -169,10 +172,10 @@ impl CsvReader {
     fn has_only_units(&self) -> bool {
         self.row.fields.iter().enumerate().all(|(column, value)| {
             let is_bracketed = value.starts_with(['(', '[']) && value.ends_with([')', ']']);
-            let is_word = matches!(Cell::of(value), Cell::Text | Cell::Path);
+            let is_word = !matches!(Cell::of(value), Cell::Missing | Cell::Number);
             !value.contains(char::is_alphanumeric)
                 || is_bracketed
-                || is_word && self.number_columns.get(column) == Some(&true)
+                || is_word && self.layout.number_columns.get(column) == Some(&true)
         })
     }
 
@@ -187,11 +190,11 @@ impl CsvReader {
             ));
         }
 
-        if self.starts_with_words || self.header.is_found_in(&self.row) {
-            self.reported_doubts.push(REPEATS_HEADER);
+        if self.layout.starts_with_names || self.header.is_found_in(&self.row) {
+            self.reported_doubts.extend([REPEATS_HEADER, HAS_UNITS]);
             self.warnings.push(format!(
-                "line {line} looks like a header, but is sent as a task; to replace it with the \
-                 names of --csv-columns, add --csv-header {line}"
+                "line {line} looks like a header, but is sent as a task; if it is the header, add \
+                 --csv-header {line}"
             ));
         }
     }
@@ -217,18 +220,13 @@ impl CsvReader {
         self.reported_doubts.push(doubt);
 
         let line = self.row.line;
-        self.warnings.push(match doubt {
-            MERGES_ROWS => format!("line {line} {doubt}; {QUOTES_ADVICE}"),
-            _ => format!("line {line} {doubt}"),
-        });
+        self.warnings.push(format!("line {line} {doubt}"));
     }
 
     /// Returns what is suspicious about the current row, which has `surplus` empty fields beyond the header's last
     /// column. The text continues a warning that begins with `line N`.
     fn row_doubt(&self, surplus: usize) -> Option<&'static str> {
-        let doubt = if self.may_have_merged_rows() {
-            MERGES_ROWS
-        } else if self.first_surplus != Some(surplus) {
+        let doubt = if self.first_surplus != Some(surplus) {
             "and the first row differ in their number of fields; does a value contain the separator?"
         } else if surplus > 0 && self.row.is_spaced {
             "has more fields than the header; quote a value that contains the separator, or add \
@@ -240,7 +238,7 @@ impl CsvReader {
         } else if self.is_labelled_as_total() {
             "looks like a row of totals, but is sent as a task"
         } else if self.count == 1 && self.has_only_units() {
-            "looks like a row of units, but is sent as a task"
+            HAS_UNITS
         } else {
             return None;
         };

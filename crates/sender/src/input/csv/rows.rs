@@ -35,8 +35,10 @@ pub(super) fn malformed(line: u64, cause: impl Display) -> io::Error {
 /// The meaning of a double quote at the start of a value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Quotes {
-    /// Quotes enclose the value, as in RFC 4180.
+    /// Quotes enclose the value, as in RFC 4180, but a value that seems to hold whole rows of a TSV file is refused.
     #[default]
+    Checked,
+    /// Quotes enclose the value, whatever it holds.
     Enclose,
     /// Quotes are ordinary characters, as in the output of `paste` and awk.
     Literal,
@@ -52,11 +54,22 @@ pub(super) struct Row {
     pub is_spaced: bool,
     /// Whether the row started with a byte order mark, which shows that `cat` has joined two files there.
     pub starts_file: bool,
+    /// Whether [`Rows::read_filled`] has skipped a blank row directly above this row.
+    pub follows_blank: bool,
 }
 
 impl Row {
     pub(super) fn is_blank(&self) -> bool {
         self.fields.as_slice().is_empty()
+    }
+
+    /// Returns the field in `column`, which is empty if the row is shorter.
+    pub(super) fn cell(&self, column: usize) -> &str {
+        self.fields.get(column).unwrap_or_default()
+    }
+
+    pub(super) fn value_count(&self) -> usize {
+        self.values().count()
     }
 
     /// Returns the non-empty fields.
@@ -85,7 +98,7 @@ impl<R: Read> Rows<R> {
         Self(
             ReaderBuilder::new()
                 .delimiter(separator)
-                .quoting(quotes == Quotes::Enclose)
+                .quoting(quotes != Quotes::Literal)
                 .has_headers(false)
                 .flexible(true)
                 .from_reader(filter),
@@ -95,7 +108,7 @@ impl<R: Read> Rows<R> {
     /// Reads the next row into `row`. Returns `false` at the end of the input.
     pub(super) fn read(&mut self, row: &mut Row) -> io::Result<bool> {
         let outcome = self.0.read_record(&mut row.fields);
-        row.line = self.0.get_ref().row_line;
+        row.line = self.line();
         row.is_spaced = self.0.get_ref().row.is_spaced;
         row.starts_file = self.0.get_ref().row.starts_file;
 
@@ -107,6 +120,23 @@ impl<R: Read> Rows<R> {
                  or convert it, as with `iconv -f WINDOWS-1252 -t UTF-8`",
             ),
         })
+    }
+
+    /// Skips blank rows, and returns the next row with content, or `None` at the end of the input.
+    pub(super) fn read_filled(&mut self) -> io::Result<Option<Row>> {
+        let mut row = Row::default();
+        while self.read(&mut row)? {
+            if !row.is_blank() {
+                return Ok(Some(row));
+            }
+            row.follows_blank = true;
+        }
+        Ok(None)
+    }
+
+    /// Returns the line on which the latest row starts, or on which the input ends.
+    pub(super) fn line(&self) -> u64 {
+        self.0.get_ref().row_line
     }
 
     /// Whether another row can be read without blocking. A line that leaves a quote open is not a whole row.
@@ -172,7 +202,7 @@ impl<R: Read> Filter<R> {
     }
 
     fn quoting_error(&self, cause: &str) -> io::Error {
-        if self.row.quotes == Quotes::Enclose && self.row.has_backslash_escape() {
+        if self.row.quotes != Quotes::Literal && self.row.has_backslash_escape() {
             return malformed(self.row_line, BACKSLASH_ESCAPE);
         }
         malformed(self.row_line, format!("{cause}; {QUOTES_ADVICE}"))
@@ -286,7 +316,7 @@ impl RowScanner {
     fn push(&mut self, byte: u8) -> Result<(), &'static str> {
         self.state = match (self.state, byte) {
             (State::BeforeField, b'"') => match self.quotes {
-                Quotes::Enclose => State::Quoted,
+                Quotes::Checked | Quotes::Enclose => State::Quoted,
                 Quotes::Literal => State::Unquoted,
             },
 

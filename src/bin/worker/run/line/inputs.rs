@@ -60,7 +60,9 @@ pub fn list_config(args: &JobArgs, lists: Vec<CombinedList>) -> Result<Option<Li
     let format = args
         .list
         .line_format(separator, args.worker.command.blank_lines());
-    let named_source = args.list.source(format.clone());
+    let named_source = args
+        .list
+        .source(format.clone(), args.worker.command.field_names());
     if named_source.is_some() && !lists.is_empty() {
         let option = if args.list.csv.is_some() {
             "--csv"

@@ -5,8 +5,8 @@ use super::*;
 #[test]
 fn a_header_among_the_rows_causes_a_warning() {
     for (text, warning) in [
-        ("file\na\nfile\nb\n", "line 3 repeats the header"),
-        ("By,Anna\nfile,width\na,1\n", "line 2 could be the header"),
+        ("file\n1\nfile\n2\n", "line 3 repeats the header"),
+        ("By,Anna\nfile,width\na,1\n", "line 2 looks like a header"),
         ("file,width\na,\nb,1\n", ""),
     ] {
         let parsed = parse(text).unwrap();
@@ -39,7 +39,21 @@ fn default_exports_are_read_without_a_warning() {
             r##"{"#":"1","km/h":"50","car.id":"x"}"##,
         ),
         ("[id],[by]\n1,a|b\n2,c|d\n", r#"{"[id]":"1","[by]":"a|b"}"#),
-        ("script\nls | wc\nid | wc\n", r#"{"script":"ls | wc"}"#),
+        ("Script\nls | wc\nid | wc\n", r#"{"Script":"ls | wc"}"#),
+        ("id\nAB1\nAB2\n", r#"{"id":"AB1"}"#),
+        ("name\nAnn\nBo Birch\n", r#"{"name":"Ann"}"#),
+        (
+            "name,city\nann,oslo\nbob,rome\n",
+            r#"{"name":"ann","city":"oslo"}"#,
+        ),
+        (
+            "q1,user.email\nA1,a@b.org\nB2,c@d.org\n",
+            r#"{"q1":"A1","user.email":"a@b.org"}"#,
+        ),
+        (
+            "#chrom\tstart\nchr1\t5\nchr2\t6\n",
+            r##"{"#chrom":"chr1","start":"5"}"##,
+        ),
     ] {
         let parsed = parse(text).unwrap();
         assert_eq!((parsed.bodies.len(), &*parsed.bodies[0]), (2, first));
@@ -48,31 +62,42 @@ fn default_exports_are_read_without_a_warning() {
 }
 
 #[test]
-fn a_row_that_may_be_lost_or_merged_causes_a_warning() {
+fn a_file_that_could_lose_a_row_to_its_header_is_refused() {
+    for text in [
+        "clips/a\nclips/b\n",
+        "https://a.example/\n",
+        "AB1001\nCD1002\nAB1003\n",
+        "ann\nbob\ncy\n",
+        "a@b.org\nc@d.org\n",
+        "a.mov,me\nb.mp4,you\n",
+        "AB1,Oslo\nAB2,Rome\n",
+        "x,1\ny,2\n",
+        "Doe,1984,2020\nRoe,1990,2021\n",
+        "Doe,2000\nRoe,350\n",
+        "# made today\n# by me\nclip\na\n",
+        "# made today, by me\nclip,by\na,me\n",
+        "Photos, May\nfile,width\na,640\n",
+        "My photos\nfile\na.jpg\n",
+        "Full name,\nAl Ash,call back\nBo Birch,\n",
+        "Full name,\nAl Ash,\nBo Birch,call back\nCy Cole,\nDi Dunn,\n",
+        "Full name\nAl Ash\nBo Birch,call back\nCy Cole\n",
+        "Stock,,\nname,qty,note\napple,,\npear,,\n",
+    ] {
+        let error = parse(text).expect_err(text);
+        assert!(error.contains("--csv-header"), "{text:?}: {error}");
+        assert!(error.contains("--csv-columns"), "{text:?}: {error}");
+    }
+}
+
+#[test]
+fn a_suspicious_row_causes_a_warning() {
     for (text, warning) in [
-        ("clips/a\nclips/b\n", "looks like data"),
-        ("a.mov,me\nb.mp4,you\n", "looks like data"),
-        ("https://a.example/\nhttps://b.example/\n", "--csv-columns"),
-        ("Doe,1984,2020\nRoe,1990,2021\n", "looks like data"),
-        ("Doe,2000\nRoe,350\n", "looks like data"),
         ("only\n", "no row follows"),
-        ("# made today\n# by me\nclip\na\n", "use --csv-header 3"),
-        ("# made today, by me\nclip,by\na,me\n", "use --csv-header 2"),
-        (
-            "n\tsize\n1\t\"tall\n2\t5\"\n",
-            "line 2 starts a quoted value",
-        ),
         (
             "by,note\nDoe,x\nRoe, K,\n",
             "line 3 and the first row differ",
         ),
-        (",ann,admin\nx,bob,user\n", "first column has no name"),
         ("by,city\nDoe, J,\nRoe, K,\n", "line 2 has more fields"),
-        ("Full name,\nAl Ash,call back\nBo Birch,\n", "NOT SENDING"),
-        (
-            "Full name,\nAl Ash,\nBo Birch,call back\nCy Cole,\nDi Dunn,\n",
-            "NOT SENDING the rows above it; if line 1 is the header, use --csv-header 1",
-        ),
     ] {
         let parsed = parse(text).unwrap();
         assert!(parsed.warnings.contains(warning), "{text:?}: {parsed:?}");
@@ -86,10 +111,12 @@ fn the_advice_in_a_refusal_sends_every_row() {
         header_line,
         columns: columns.map(|names| names.split(',').map(str::to_owned).collect()),
         quotes,
+        used_columns: Vec::new(),
     };
-    let named = options(None, Some("x,y"), Quotes::Enclose);
-    let renamed = options(Some(1), Some("x,y"), Quotes::Enclose);
-    let confirmed = options(Some(1), None, Quotes::Enclose);
+    let named = options(None, Some("x,y"), Quotes::Checked);
+    let renamed = options(Some(1), Some("x,y"), Quotes::Checked);
+    let confirmed = options(Some(1), None, Quotes::Checked);
+    let quoted = options(None, None, Quotes::Enclose);
     let unquoted = options(None, None, Quotes::Literal);
     for (text, advice, options, bodies) in [
         (
@@ -134,6 +161,18 @@ fn the_advice_in_a_refusal_sends_every_row() {
             &unquoted,
             r#"{"x":"1","y":"\"a"}"#,
         ),
+        (
+            "x\ty\n1\t\"a\n2\tb\"\n",
+            "--csv-no-quotes",
+            &unquoted,
+            r#"{"x":"1","y":"\"a"}{"x":"2","y":"b\""}"#,
+        ),
+        (
+            "x\ty\n1\t\"a\n2\tb\"\n",
+            "--csv-quotes",
+            &quoted,
+            r#"{"x":"1","y":"a\n2\tb"}"#,
+        ),
     ] {
         let error = parse(text).unwrap_err();
         assert!(error.contains(advice), "{text:?}: {error}");
@@ -151,7 +190,7 @@ fn the_advice_of_a_header_line_also_covers_a_file_without_a_header() {
         "Al Ash,\nBo Birch,call\nCy Cole,\nDi Dunn,\n",
     ] {
         let message = parse(text).map_or_else(|error| error, |parsed| parsed.warnings);
-        let advice = "no header, use --csv-columns NAMES without --csv-header";
+        let advice = "--csv-columns NAMES";
         assert!(message.contains(advice), "{text:?}: {message}");
 
         let advised = parse_with(text, None, &["x", "y", "z"]).unwrap();
@@ -162,16 +201,6 @@ fn the_advice_of_a_header_line_also_covers_a_file_without_a_header() {
 #[test]
 fn a_suspicion_warns_and_keeps_the_reading() {
     for (text, first, warning) in [
-        (
-            "Stock,,\nname,qty,note\napple,,\npear,,\n",
-            r#"{"name":"apple","qty":"","note":""}"#,
-            "--csv-header 2",
-        ),
-        (
-            "Our party,\nIn May,\nAt home,\nguest,diet\nAl,\nBo,\nCy,vegan\n",
-            r#"{"guest":"Al","diet":""}"#,
-            "--csv-header 4",
-        ),
         (
             "gene|id|tx,count\nA|1|x,5\nB|2|y,6\n",
             r#"{"gene|id|tx":"A|1|x","count":"5"}"#,
@@ -280,7 +309,7 @@ fn a_row_of_units_causes_one_warning() {
         (",px,EUR", "line 2 looks like a row of units"),
         ("-,km/h,", "line 2 looks like a row of units"),
         ("(name),,°C", "line 2 looks like a row of units"),
-        ("name,px,EUR", "line 2 could be the header"),
+        ("name,px,EUR", "line 2 looks like a header"),
         ("a.jpg,,", ""),
         ("a.jpg,auto,", ""),
         (",NA,NA", ""),

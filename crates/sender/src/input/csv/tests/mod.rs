@@ -1,4 +1,5 @@
 mod misreading;
+mod named;
 
 use super::*;
 use proptest::collection::vec;
@@ -85,7 +86,8 @@ fn every_combination_of_saved_forms_gives_the_same_tasks() {
 #[test]
 fn narrow_and_irregular_tables_are_read() {
     for (text, body, warning) in [
-        ("file\na b", r#"{"file":"a b"}"#, ""),
+        ("file\nA b", r#"{"file":"A b"}"#, ""),
+        ("Photos\na,b\n1,2\n", r#"{"a":"1","b":"2"}"#, "using line 2"),
         ("by\n\"Smith, J\"\n", r#"{"by":"Smith, J"}"#, ""),
         ("a;b\n1,5;2,5\n", r#"{"a":"1,5","b":"2,5"}"#, ""),
         (",a,b,\n,5\" disk,2,\n", r#"{"a":"5\" disk","b":"2"}"#, ""),
@@ -96,14 +98,13 @@ fn narrow_and_irregular_tables_are_read() {
             "using line 2",
         ),
         (
-            "My photos,\nMay 2024,\na,b\nx,\n",
-            r#"{"a":"x","b":""}"#,
+            "My photos,\nMay 2024,\na,b\nx,y\n",
+            r#"{"a":"x","b":"y"}"#,
             "using line 3",
         ),
         ("a,b\n1\n", r#"{"a":"1","b":""}"#, "line 2 has fewer fields"),
         ("a,b\nTotal,2\n", r#"{"a":"Total","b":"2"}"#, "totals"),
         ("a,b\n,(kg)\n", r#"{"a":"","b":"(kg)"}"#, "units"),
-        ("x,1\ny,2\n", r#"{"x":"y","1":"2"}"#, "looks like data"),
     ] {
         let parsed = parse(text).unwrap();
         assert_eq!(parsed.bodies, [body]);
@@ -155,7 +156,10 @@ fn malformed_and_ambiguous_files_name_the_line_and_the_cause() {
             "could be `,` or `\\t`",
         ),
         (b"Mail to\na\nb;c\nd;e\n", "line 3: the header could be"),
-        (b"1,2\n3,4\n", "line 1: expected column names"),
+        (
+            b"1,2\n3,4\n",
+            "line 1: this line could be the header or data",
+        ),
         (b"{\"a\":\"1\"}\n", "send it with --file"),
         (b"[{\"a\":1},{\"a\":2}]\n", "jq -c '.[]'"),
         (b"[\n  \"a\",\n  \"b\"\n]\n", "jq -c '.[]'"),
@@ -214,10 +218,13 @@ fn fuzz_csv_values_survive_quoting() {
                 writer.write_record([x, y]).unwrap();
                 expected.push(json!({ "x": x, "y": y }).to_string());
             }
-            prop_assert_eq!(
-                parse(writer.into_inner().unwrap()).unwrap().bodies,
-                expected
-            );
+
+            let options = CsvOptions {
+                quotes: Quotes::Enclose,
+                ..CsvOptions::default()
+            };
+            let table = Cursor::new(writer.into_inner().unwrap());
+            prop_assert_eq!(parse_from(table, &options).unwrap().bodies, expected);
             Ok(())
         },
     );

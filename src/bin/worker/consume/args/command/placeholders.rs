@@ -49,6 +49,15 @@ impl CommandArgs {
         Some(self.replace.as_deref().unwrap_or("{}"))
     }
 
+    /// Returns the named placeholders of the command and of `--output`, without their braces.
+    pub fn field_names(&self) -> Vec<String> {
+        let syntax = self.syntax();
+        let words = self.command.iter().chain(&self.output);
+        words
+            .flat_map(|word| syntax.field_names(word.as_encoded_bytes()))
+            .collect()
+    }
+
     /// Whether `{}` stands for the whole row of `--colsep`, so that the command gets all columns as one word.
     pub fn has_whole_row(&self) -> bool {
         matches!(self.input_syntax(), Syntax::Columns { .. })
