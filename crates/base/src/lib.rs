@@ -61,7 +61,7 @@ pub use signals::{
     SignalEscalation, is_ignored, keep_hangup_ignored, latest_signal, on_signal, request_stop,
     signal_flag, stop_signal_name,
 };
-pub use text::{BOM, counted, decode, escape, quoted, redact, strip_bom};
+pub use text::{BOM, FORMULA_STARTS, counted, decode, escape, quoted, redact, strip_bom};
 pub use threads::{
     InterruptHandle, WhenInterrupted, check_room_for_threads, concurrently, interrupt_handle,
     interruptible, is_interrupted, lock, no_thread, run_with_timeout, sleep_until, spawn,

@@ -91,6 +91,10 @@ pub fn counted(count: u64, noun: &str) -> String {
     }
 }
 
+/// The first characters that make a spreadsheet evaluate a cell as a formula. Some spreadsheets also accept the
+/// full-width forms.
+pub const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
+
 /// The UTF-8 byte order mark (U+FEFF), which some editors write at the start of a file.
 pub const BOM: &[u8] = b"\xef\xbb\xbf";
 

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::io;
 use wq_base::output::{Report, stdout_fault};
 use wq_base::stderr::error_line;
-use wq_base::{Fault, escape, stdio};
+use wq_base::{FORMULA_STARTS, Fault, escape, stdio};
 use wq_queue::history::{Attempt, Header};
 
 const COLUMNS: [&str; 15] = [
@@ -33,10 +33,6 @@ const COLUMNS: [&str; 15] = [
 /// The index of the CSV column `last`, which says whether an attempt is its task's last. That is
 /// known only after all attempts have been read.
 const LAST: usize = 3;
-
-/// The first characters that make a spreadsheet evaluate a cell as a formula. Some spreadsheets also accept the
-/// full-width forms.
-const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
 
 struct Row {
     task: u128,
