@@ -5,12 +5,15 @@ use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::str::FromStr;
 use std::time::{Duration, UNIX_EPOCH};
-use wq_base::escape;
+use wq_base::{FORMULA_STARTS, escape};
 use wq_queue::task::TaskBody;
 
 /// The first line of a job log, which names its columns.
 pub(super) const HEADER: &str =
     "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand\n";
+
+/// What keeps a cell from being a formula or a quotation in a spreadsheet. To a shell, it is an empty part of a word.
+const TEXT_MARK: &str = "''";
 
 /// The columns of a job log line that `--resume` needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,8 +72,33 @@ pub fn format_row(row: &Row<'_>) -> String {
         row.elapsed.as_secs_f64(),
         row.sent,
         row.received,
-        row.command,
+        as_text(row.command),
     )
+}
+
+/// Puts [`TEXT_MARK`] before the first word of `cell` if a spreadsheet would not read the cell as plain text. A cell that
+/// already looks marked gets another mark, so that different cells stay different.
+fn as_text(cell: &str) -> Cow<'_, str> {
+    let Some((indent, text)) = split_at_mark(cell) else {
+        return cell.into();
+    };
+    format!("{indent}{TEXT_MARK}{text}").into()
+}
+
+/// Returns `cell` without the marks of [`as_text`], as GNU parallel and the releases up to 1.2.0 write it.
+pub(super) fn without_marks(cell: &str) -> Cow<'_, str> {
+    let Some((indent, text)) = split_at_mark(cell) else {
+        return cell.into();
+    };
+    format!("{indent}{}", text.trim_start_matches(TEXT_MARK)).into()
+}
+
+/// Splits `cell` after its leading whitespace, or returns `None` if the cell needs no mark.
+fn split_at_mark(cell: &str) -> Option<(&str, &str)> {
+    let (indent, text) = cell.split_at(cell.len() - cell.trim_start().len());
+    let unmarked = text.trim_start_matches(TEXT_MARK);
+    let needs_mark = unmarked.starts_with(FORMULA_STARTS) || unmarked.starts_with('"');
+    needs_mark.then_some((indent, text))
 }
 
 /// Parses a job log line that `new_task` or GNU parallel wrote. `line` must not include the newline.
@@ -130,6 +158,8 @@ fn exit_status(result: &TaskResult) -> (u8, u8) {
 /// split lines at whitespace.
 fn host(name: Option<&str>) -> String {
     // The name `:` is avoided, because in a job log it marks a line that GNU parallel wrote for its own host.
-    let name = name.filter(|name| !["", ":"].contains(name));
-    escape(name.unwrap_or("-").as_bytes()).replace(char::is_whitespace, "_")
+    let Some(name) = name.filter(|name| !["", ":"].contains(name)) else {
+        return "-".to_owned();
+    };
+    as_text(&escape(name.as_bytes()).replace(char::is_whitespace, "_")).into_owned()
 }

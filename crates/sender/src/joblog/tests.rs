@@ -212,6 +212,35 @@ fn a_logged_byte_order_mark_fits_the_line_without_it() {
     }
 }
 
+#[test]
+fn a_cell_stays_text_and_is_resumed_with_or_without_its_mark() {
+    for (body, cell) in [
+        ("=1+1", "''=1+1"),
+        (" @SUM(A1)", " ''@SUM(A1)"),
+        ("\"a", "''\"a"),
+        ("''-1", "''''-1"),
+        ("'' a=-1", "'' a=-1"),
+    ] {
+        let done = result(1, body.as_bytes(), 0);
+        assert_eq!(columns(&done)[8], cell);
+
+        let unmarked = format!("{HEADER}1\tvm\t0\t0\t0\t0\t1\t0\t{body}\n");
+        let resumed = format!("{unmarked}{}", format_line(&done));
+        for (log, is_skipped) in [(unmarked, false), (resumed, true)] {
+            let (logged, _) = content(log.as_bytes()).unwrap();
+            assert!(fits(&logged, 1, body.as_bytes()), "{log}");
+            assert_eq!(skips(&logged, 1), is_skipped);
+        }
+    }
+}
+
+#[test]
+fn a_marked_command_still_runs_in_a_shell() {
+    let cell = &columns(&result(1, b" \"echo\" ran", 0))[8];
+    let shell = std::process::Command::new("sh").args(["-c", cell]).output();
+    assert_eq!(shell.unwrap().stdout, b"ran\n");
+}
+
 fn body(bytes: &[u8]) -> TaskBody {
     TaskBody::whole(bytes.to_vec())
 }
