@@ -115,6 +115,24 @@ fn the_header_is_the_first_line_with_the_columns_of_the_command_and_its_output()
 }
 
 #[test]
+#[ignore = "slow"]
+fn a_resumed_job_keeps_its_inputs_and_their_numbers_if_an_option_admits_other_rows() {
+    let user = User::new();
+    let call = |list: &str, options: &str| {
+        user.write("list", list);
+        let line = format!("run -k --resume {options} list -- echo {{#}} {{}}");
+        user.worker(&line).expect(0).stdout
+    };
+
+    assert_eq!(call("a\n \nb\n", "--keep-empty --file"), "1 a\n2  \n3 b\n");
+    assert_eq!(call("a\n \nb\nc\n", "--file"), "4 c\n");
+
+    assert_eq!(call("x\n1\n", "--csv"), "1 {\"x\":\"1\"}\n");
+    let confirmed = call("x\n1\n2\n", "--csv-header 1 --csv-quotes --csv");
+    assert_eq!(confirmed, "2 {\"x\":\"2\"}\n");
+}
+
+#[test]
 fn too_many_combinations_are_refused_before_a_job_exists() {
     let user = User::new();
     user.bash("worker run echo ::: {1..1000} ::: {1..1000} ::: {0..100}")

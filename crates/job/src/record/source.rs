@@ -125,14 +125,28 @@ impl Source {
             .collect()
     }
 
-    /// Returns a key that is equal for lists that are split into inputs in the same way.
+    /// Returns a key that is equal for lists that are split into inputs in the same way. It ignores the options that
+    /// only admit further rows, so that a job which gains one of them does not repeat its finished inputs.
     pub fn reading(&self) -> (bool, Vec<Word>) {
         let is_csv = self
             .options
             .iter()
             .any(|word| Name::Csv.matches(&word.to_option()));
-        let options = self.reading_options().into_iter();
-        (is_csv, options.map(|option| option.word.into()).collect())
+
+        let mut options = self.reading_options();
+        options.retain(|option| !is_one_of(option, &[Name::CsvHeader, Name::CsvQuotes]));
+        // Further lines would change the groups.
+        if self.group().is_none() {
+            Name::KeepEmpty.remove_from(&mut options);
+        }
+
+        (
+            is_csv,
+            options
+                .into_iter()
+                .map(|option| option.word.into())
+                .collect(),
+        )
     }
 
     /// Whether both lists are the rows of a CSV file with the same name.
