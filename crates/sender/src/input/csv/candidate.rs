@@ -133,8 +133,9 @@ fn is_title(above: &[Row], header: &Row, below: &[Row]) -> bool {
 fn later_header<'a>(header: &Row, below: &'a [Row]) -> Option<&'a Row> {
     let has_names = |row: &Row| !has_number(row) && row.value_count() >= header.value_count();
     if is_comment(header) {
-        let first = below.iter().find(|row| !is_comment(row));
-        return first.filter(|row| row.values().all(|value| Cell::of(value).is_word()));
+        let further_comments = below.iter().position(|row| !is_comment(row))?;
+        let row = &below[further_comments];
+        return (further_comments > 0 || has_only_words(row)).then_some(row);
     }
 
     let top = below.iter().take(MAX_WIDE_TITLE_ROWS);
@@ -157,10 +158,11 @@ pub(super) fn names_values(row: &Row, below: &[Row]) -> bool {
     let is_above_values =
         |column| !row.cell(column).is_empty() && is_typical(below, column, is_value);
 
-    row.values().all(|name| Cell::of(name).is_word()) && (0..row.fields.len()).any(is_above_values)
+    has_only_words(row) && (0..row.fields.len()).any(is_above_values)
 }
 
-/// Whether the presumed `header` seems to be a row of data, because one of its cells looks like the cells below it.
+/// Whether the presumed `header` seems to be a row of data, because one of its cells is a number or looks like the
+/// cells below it. Several years are names, unless they stand above years.
 fn looks_like_data(header: &Row, below: &[Row]) -> bool {
     let is_year = |value: &str| matches!(value.parse(), Ok(1900..2100_u16));
     let has_years = header.values().filter(|name| is_year(name)).count() > 1;
@@ -174,9 +176,9 @@ fn looks_like_data(header: &Row, below: &[Row]) -> bool {
         match kind {
             Cell::Missing => false,
             Cell::Number if has_years && is_year(name) => is_typical(below, column, is_year),
-            Cell::Number | Cell::Path => {
-                below.is_empty() || is_typical(below, column, is_same_kind)
-            }
+            Cell::Number => true,
+            Cell::Path if below.is_empty() => column == 0,
+            Cell::Path => is_typical(below, column, is_same_kind),
             Cell::Code if is_single_column => is_typical(below, column, is_same_kind),
             Cell::Code => is_typical(below, column, |value| {
                 without_digits(value) == without_digits(name)
@@ -194,6 +196,11 @@ pub(super) fn is_typical(rows: &[Row], column: usize, test: impl Fn(&str) -> boo
     let cells = rows.iter().map(|row| row.cell(column));
     let values = cells.filter(|value| Cell::of(value) != Cell::Missing);
     2 * values.clone().filter(|value| test(value)).count() >= values.count().max(1)
+}
+
+fn has_only_words(row: &Row) -> bool {
+    row.values()
+        .all(|value| matches!(Cell::of(value), Cell::Code | Cell::Text))
 }
 
 fn has_number(row: &Row) -> bool {

@@ -77,11 +77,6 @@ impl Cell {
             Self::Text
         }
     }
-
-    /// Whether the value is what the name of a column typically looks like.
-    pub(super) fn is_word(self) -> bool {
-        matches!(self, Self::Code | Self::Text)
-    }
 }
 
 /// Returns the non-blank rows of `sample`, the start of a CSV file. Stops silently at a malformed

@@ -72,6 +72,8 @@ fn a_file_that_could_lose_a_row_to_its_header_is_refused() {
         "a.mov,me\nb.mp4,you\n",
         "AB1,Oslo\nAB2,Rome\n",
         "x,1\ny,2\n",
+        "x,1\ny,unknown\n",
+        "# made today\n# by me\n1\n",
         "Doe,1984,2020\nRoe,1990,2021\n",
         "Doe,2000\nRoe,350\n",
         "# made today\n# by me\nclip\na\n",
