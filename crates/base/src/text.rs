@@ -104,9 +104,12 @@ pub const BOM: &[u8] = b"\xef\xbb\xbf";
 /// # Errors
 /// Blocks until `input` has its first byte, and fails if that read fails.
 pub fn decode<'a>(mut input: impl BufRead + Send + 'a) -> io::Result<Box<dyn Read + Send + 'a>> {
-    // The decoder waits for three bytes, which would hold back a pipe's first line if that has only one character.
-    if input.fill_buf()?.first().is_none_or(u8::is_ascii) {
-        return Ok(Box::new(input));
+    // The decoder waits for three bytes, which would hold back a short first line of a pipe. A terminal reports the end
+    // of its input only once.
+    match input.fill_buf()?.first() {
+        None => return Ok(Box::new(io::empty())),
+        Some(0xef | 0xfe | 0xff) => {}
+        Some(_) => return Ok(Box::new(input)),
     }
 
     let mut decoder = DecodeReaderBytesBuilder::new();
