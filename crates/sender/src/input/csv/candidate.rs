@@ -104,9 +104,21 @@ fn find_header(rows: &[Row]) -> usize {
         rows[index].cell(0).is_empty()
             && next.is_some_and(|next| Cell::of(next.cell(0)) == Cell::Number)
     };
-    (0..rows.len())
+    let first = (0..rows.len())
         .find(|index| rows[*index].value_count() > 1 || has_unnamed_index(*index))
-        .unwrap_or(0)
+        .unwrap_or(0);
+
+    match &rows[first..] {
+        [groups, names, below @ ..] if is_above_header(groups, names, below) => first + 1,
+        _ => first,
+    }
+}
+
+/// Whether `row` leaves columns unnamed that the next row `names`, like the merged cells above groups of columns.
+fn is_above_header(row: &Row, names: &Row, below: &[Row]) -> bool {
+    let is_gap = |column| row.cell(column).is_empty() && !names.cell(column).is_empty();
+    let has_gap = (1..names.fields.len()).any(is_gap);
+    has_gap && row.value_count() < names.value_count() && names_values(names, below)
 }
 
 /// Whether the rows `above` the presumed `header` are clearly a title. They could also be the start of a single column,

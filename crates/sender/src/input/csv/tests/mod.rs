@@ -87,6 +87,11 @@ fn every_combination_of_saved_forms_gives_the_same_tasks() {
 fn narrow_and_irregular_tables_are_read() {
     for (text, body, warning) in [
         ("file\nA b", r#"{"file":"A b"}"#, ""),
+        (
+            "In,,Out\na,b,c\n1,2,3\n",
+            r#"{"a":"1","b":"2","c":"3"}"#,
+            "using line 2",
+        ),
         ("Photos\na,b\n1,2\n", r#"{"a":"1","b":"2"}"#, "using line 2"),
         ("by\n\"Smith, J\"\n", r#"{"by":"Smith, J"}"#, ""),
         ("a;b\n1,5;2,5\n", r#"{"a":"1,5","b":"2,5"}"#, ""),
