@@ -186,7 +186,6 @@ fn looks_like_data(header: &Row, below: &[Row]) -> bool {
         let kind = Cell::of(name);
         let is_same_kind = |value: &str| Cell::of(value) == kind;
         match kind {
-            Cell::Missing => false,
             Cell::Number if has_years && is_year(name) => is_typical(below, column, is_year),
             Cell::Number => true,
             Cell::Path if below.is_empty() => column == 0,
@@ -198,7 +197,7 @@ fn looks_like_data(header: &Row, below: &[Row]) -> bool {
             Cell::Text if is_single_column => is_typical(below, column, |value| {
                 is_same_kind(value) && is_capitalized(value) == is_capitalized(name)
             }),
-            Cell::Text => false,
+            Cell::Missing | Cell::Text => false,
         }
     })
 }

@@ -225,7 +225,7 @@ impl Header {
 /// Skips blank rows, and returns the first row with content, which is the header. Fails if there is none.
 fn read_first_filled_row(rows: &mut Rows<impl Read>) -> io::Result<Row> {
     let row = rows.read_filled()?;
-    row.ok_or_else(|| malformed(rows.line(), "the input ends before its header"))
+    row.ok_or_else(|| malformed(rows.row_line(), "the input ends before its header"))
 }
 
 /// Returns the error for a header on `line` that has two columns called `name`.

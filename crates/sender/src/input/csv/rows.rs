@@ -108,7 +108,7 @@ impl<R: Read> Rows<R> {
     /// Reads the next row into `row`. Returns `false` at the end of the input.
     pub(super) fn read(&mut self, row: &mut Row) -> io::Result<bool> {
         let outcome = self.0.read_record(&mut row.fields);
-        row.line = self.line();
+        row.line = self.row_line();
         row.is_spaced = self.0.get_ref().row.is_spaced;
         row.starts_file = self.0.get_ref().row.starts_file;
 
@@ -135,7 +135,7 @@ impl<R: Read> Rows<R> {
     }
 
     /// Returns the line on which the latest row starts, or on which the input ends.
-    pub(super) fn line(&self) -> u64 {
+    pub(super) fn row_line(&self) -> u64 {
         self.0.get_ref().row_line
     }
 
