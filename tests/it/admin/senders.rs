@@ -158,7 +158,7 @@ fn a_pause_after_the_title_of_a_csv_file_changes_no_task() {
         ("# export\n# host: x\n", "", 0),
         ("one\ntwo\n", "--csv-header 3", 0),
         // This header is in doubt, so nothing is sent.
-        ("Report\n2026\n", "", 74),
+        ("Sales; May\n", "", 74),
     ];
 
     let mut senders = Vec::new();
