@@ -420,10 +420,12 @@ fn fuzz_joblog_lines() {
             let read = read.ok_or_else(|| TestCaseError::fail(text.to_owned()))?;
             prop_assert_eq!(read.number, number);
             prop_assert_eq!(read.has_failed, !result.is_success());
+
+            let cell = std::str::from_utf8(&read.command).unwrap();
+            prop_assert!(!cell.trim_start().starts_with(['=', '+', '-', '@', '"']));
             let expected = command(&body);
-            prop_assert_eq!(&*read.command, expected.as_bytes());
-            let command = std::str::from_utf8(&read.command).unwrap();
-            prop_assert_eq!(unescaped(command), body.bytes);
+            prop_assert_eq!(without_marks(cell), without_marks(&expected));
+            prop_assert_eq!(unescaped(&expected), body.bytes);
             Ok(())
         },
     );
