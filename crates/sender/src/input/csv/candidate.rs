@@ -174,7 +174,7 @@ pub(super) fn names_values(row: &Row, below: &[Row]) -> bool {
 }
 
 /// Whether the presumed `header` seems to be a row of data, because one of its cells is a number or looks like the
-/// cells below it. Several years are names, unless they stand above years.
+/// cells below it. A year is a name, unless it stands above years or, as the only year, above numbers.
 fn looks_like_data(header: &Row, below: &[Row]) -> bool {
     let is_year = |value: &str| matches!(value.parse(), Ok(1900..2100_u16));
     let has_years = header.values().filter(|name| is_year(name)).count() > 1;
@@ -187,6 +187,7 @@ fn looks_like_data(header: &Row, below: &[Row]) -> bool {
         let is_same_kind = |value: &str| Cell::of(value) == kind;
         match kind {
             Cell::Number if has_years && is_year(name) => is_typical(below, column, is_year),
+            Cell::Number if is_year(name) => is_typical(below, column, is_same_kind),
             Cell::Number => true,
             Cell::Path if below.is_empty() => column == 0,
             Cell::Path => is_typical(below, column, is_same_kind),

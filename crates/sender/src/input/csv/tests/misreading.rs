@@ -40,6 +40,10 @@ fn default_exports_are_read_without_a_warning() {
         ),
         ("[id],[by]\n1,a|b\n2,c|d\n", r#"{"[id]":"1","[by]":"a|b"}"#),
         ("Script\nls | wc\nid | wc\n", r#"{"Script":"ls | wc"}"#),
+        (
+            "name,2020\nann,won\nbob,lost\n",
+            r#"{"name":"ann","2020":"won"}"#,
+        ),
         ("id\nAB1\nAB2\n", r#"{"id":"AB1"}"#),
         ("name\nAnn\nBo Birch\n", r#"{"name":"Ann"}"#),
         (
