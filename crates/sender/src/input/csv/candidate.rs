@@ -124,12 +124,16 @@ fn is_above_header(row: &Row, names: &Row, below: &[Row]) -> bool {
 /// Whether the rows `above` the presumed `header` are clearly a title. They could also be the start of a single column,
 /// in which `header` is a row with a remark beside it.
 fn is_title(above: &[Row], header: &Row, below: &[Row]) -> bool {
+    if below.is_empty() {
+        return header.follows_blank;
+    }
+
     let is_wider = |row: &Row| {
         above.iter().all(|title| {
             row.value_count() > title.value_count() || row.fields.len() > title.fields.len()
         })
     };
-    let is_table = 2 * below.iter().filter(|row| is_wider(row)).count() >= below.len().max(1);
+    let is_table = 2 * below.iter().filter(|row| is_wider(row)).count() >= below.len();
 
     let is_padded = above.iter().all(|title| title.fields.len() > 2);
     let is_prose = above

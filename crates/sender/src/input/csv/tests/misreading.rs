@@ -99,6 +99,7 @@ fn a_file_that_could_lose_a_row_to_its_header_is_refused() {
 fn a_suspicious_row_causes_a_warning() {
     for (text, warning) in [
         ("only\n", "no row follows"),
+        ("Report,,\n,,\na,b,c\n", "no row follows"),
         (
             "by,note\nDoe,x\nRoe, K,\n",
             "line 3 and the first row differ",
