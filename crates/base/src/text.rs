@@ -1,6 +1,8 @@
 //! Text helpers: terminal escaping, shell quoting, plurals and byte order marks.
 
+use encoding_rs_io::DecodeReaderBytesBuilder;
 use std::fmt::Write as _;
+use std::io::{self, BufRead, Read};
 
 /// Converts `bytes` to one line of text without control characters.
 ///
@@ -89,8 +91,31 @@ pub fn counted(count: u64, noun: &str) -> String {
     }
 }
 
+/// The first characters that make a spreadsheet evaluate a cell as a formula. Some spreadsheets also accept the
+/// full-width forms.
+pub const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
+
 /// The UTF-8 byte order mark (U+FEFF), which some editors write at the start of a file.
 pub const BOM: &[u8] = b"\xef\xbb\xbf";
+
+/// Returns the text of a list or table without its byte order mark. UTF-16 with such a mark becomes UTF-8, with U+FFFD
+/// for a damaged character. All other bytes stay as they are.
+///
+/// # Errors
+/// Blocks until `input` has its first byte, and fails if that read fails.
+pub fn decode<'a>(mut input: impl BufRead + Send + 'a) -> io::Result<Box<dyn Read + Send + 'a>> {
+    // The decoder waits for three bytes, which would hold back a short first line of a pipe. A terminal reports the end
+    // of its input only once.
+    match input.fill_buf()?.first() {
+        None => return Ok(Box::new(io::empty())),
+        Some(0xef | 0xfe | 0xff) => {}
+        Some(_) => return Ok(Box::new(input)),
+    }
+
+    let mut decoder = DecodeReaderBytesBuilder::new();
+    decoder.utf8_passthru(true).strip_bom(true);
+    Ok(Box::new(decoder.build(input)))
+}
 
 /// Strips a leading UTF-8 byte order mark.
 ///
@@ -157,6 +182,23 @@ mod tests {
     fn pluralizes_all_counts_but_one() {
         let all = [0, 1, 2].map(|count| counted(count, "task"));
         assert_eq!(all, ["0 tasks", "1 task", "2 tasks"]);
+    }
+
+    #[test]
+    fn only_a_byte_order_mark_changes_the_bytes_of_a_list() {
+        for (bytes, text) in [
+            (&b"\xff\xfe\xe4\0\n\0"[..], "ä\n".as_bytes()),
+            (b"\xfe\xff\0\xe4\0\n", "ä\n".as_bytes()),
+            (b"\xff\xfe", b""),
+            (b"\xff\xfe\0\xd8x\0", "\u{fffd}x".as_bytes()),
+            (b"\xef\xbb\xbfcaf\xe9", b"caf\xe9"),
+            (b"\xe9t\xe9", b"\xe9t\xe9"),
+            (b"", b""),
+        ] {
+            let mut decoded = Vec::new();
+            decode(bytes).unwrap().read_to_end(&mut decoded).unwrap();
+            assert_eq!(decoded, text);
+        }
     }
 
     #[test]

@@ -40,6 +40,8 @@ $ run -n 3 'names=({}); for name in {}; do echo ${#names[@]} "$name"; done' ::: 
 $ run -X -j 2 --dry-run 'wc {} `ls {.}` | cat' ::: a.1 'b c' d
 wc a.1 'b c' `ls a 'b c'` | cat
 wc d `ls d` | cat
+$ printf 'a\n  \nb\n' | run -n 2 echo
+a b
 $ printf 'file,size\na,1\nb,2\n' > rows.csv; run -n 5 --csv rows.csv echo {file}
 a b
 $ { echo a; sleep 2.5; echo b; echo c; } | run -n 2 echo
@@ -108,8 +110,8 @@ $ touch bad/5; seq 9 | run -X -j 3 ./job {#}: {} 2> /dev/null
 3: 7 8 9
 [exit 1]
 $ rm bad/5; seq 11 | run --resume -X -j 2 --dry-run ./job {#}: {}
-./job 4: 4 5 6
-./job 5: 10 11
+./job 2: 4 5 6
+./job 4: 10 11
 $ printf '%s\n' 9 6 0 4 1 | run --resume -n 9 ./job {#}: {} | cut -d ' ' -f 2- | xargs
 6 0 4
 $ seq 0 9 | run --resume -X -j 1 ./job {#}: {} | cut -d ' ' -f 2-

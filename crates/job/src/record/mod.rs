@@ -26,7 +26,7 @@ use work::Work;
 use wq_base::now_ms;
 use wq_files::output_file::portable_digest;
 use wq_ledger::matching::Grouping;
-use wq_options::name::{Name, is_internal};
+use wq_options::name::{Name, is_internal, is_one_of};
 use wq_options::scope::{Scope, within};
 use wq_queue::task::Batches;
 
@@ -265,12 +265,16 @@ impl Record {
         reads_alike && self.format() == line.format()
     }
 
-    /// Returns a key that is equal for lists that give the same inputs. The size of a group of arguments does not count.
+    /// Returns a key that is equal for lists that give the same inputs. It ignores the size of a group of arguments, and
+    /// the options that only admit further rows, so that a job which gains one of them does not repeat its finished inputs.
     pub(crate) fn reading(&self) -> Option<(bool, Vec<Word>)> {
         let source = self.source.as_ref()?;
         let mut options = source.reading_options();
-        if self.grouping() == Grouping::Arguments {
-            Name::Group.remove_from(&mut options);
+        options.retain(|option| !is_one_of(option, &[Name::CsvHeader, Name::CsvQuotes]));
+
+        // On stdin, another size or further lines would change the groups.
+        if !matches!(self.grouping(), Grouping::Stdin(_)) {
+            options.retain(|option| !is_one_of(option, &[Name::Group, Name::KeepEmpty]));
         }
 
         let words = options.into_iter().map(|option| option.word.into());

@@ -6,7 +6,7 @@ use super::file::{self, open_list_file, read_error};
 use super::filter::{self, Filter};
 use super::groups::{GroupGuard, Groups};
 use super::lines::LineReader;
-use super::record::{Chunk, EmptyRecords, Reader};
+use super::record::{Chunk, EmptyRecords, LineFormat, Reader};
 use crate::joblog::{LoggedTasks, list_mismatch};
 use crate::sent_log::SentBodies;
 use crossbeam_channel::{Receiver, Select, Sender, bounded};
@@ -17,7 +17,7 @@ use wq_queue::queues::QueueName;
 use wq_queue::sender_pipe::{Announcement, Pipe};
 
 use std::ffi::OsString;
-use std::io::{self, Cursor, IsTerminal as _, Read};
+use std::io::{self, Cursor, IsTerminal as _};
 use std::iter;
 use std::mem;
 use std::num::NonZeroU32;
@@ -38,7 +38,7 @@ pub(super) type Chunks = Receiver<Result<Chunk, Fault>>;
 pub enum ListSource {
     Lines {
         path: PathBuf,
-        separator: u8,
+        format: LineFormat,
     },
     Words {
         words: Vec<OsString>,
@@ -50,7 +50,7 @@ pub enum ListSource {
     },
     Combined {
         lists: Vec<CombinedList>,
-        separator: u8,
+        format: LineFormat,
     },
 }
 
@@ -85,7 +85,7 @@ impl ListSource {
         }
 
         let format = match self {
-            Self::Lines { separator: 0, .. } => "each terminated by NUL",
+            Self::Lines { format, .. } if format.separator == 0 => "each terminated by NUL",
             Self::Lines { .. } | Self::Words { .. } | Self::Combined { .. } => "one per line",
             Self::Csv { options, .. } if options.columns.is_some() => "as CSV",
             Self::Csv { .. } => "as CSV with a header",
@@ -295,7 +295,7 @@ impl TaskList {
 /// Returns the reader for `source`, and the input's size in bytes, which is 0 if unknown.
 fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, u64)> {
     match source {
-        ListSource::Lines { path, separator } => {
+        ListSource::Lines { path, format } => {
             let file = open_list_file(path)?;
             let metadata = file.metadata()?;
             let size = if metadata.is_file() {
@@ -303,7 +303,10 @@ fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, 
             } else {
                 0
             };
-            Ok((line_reader(Blocking(file), *separator, empty), size))
+
+            let format = format.clone();
+            let open = move || LineReader::open(Blocking(file), format, empty);
+            Ok((deferred(open), size))
         }
         ListSource::Words { words, separator } => {
             let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
@@ -315,10 +318,11 @@ fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, 
             let mut text = words.join(separator);
             text.push(*separator);
             let size = text.len() as u64;
-            Ok((line_reader(Cursor::new(text), *separator, empty), size))
+            let reader = LineReader::new(Cursor::new(text), LineFormat::exact(*separator), empty);
+            Ok((Box::new(reader), size))
         }
-        ListSource::Combined { lists, separator } => {
-            combined::open(lists, *separator, empty).map_err(io::Error::other)
+        ListSource::Combined { lists, format } => {
+            combined::open(lists, format, empty).map_err(io::Error::other)
         }
         ListSource::Csv { path, options } => {
             let file = open_list_file(path)?;
@@ -328,25 +332,23 @@ fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, 
             } else {
                 0
             };
-            Ok((
-                csv_reader(Box::new(Blocking(file)), options.clone(), empty),
-                size,
-            ))
+
+            let options = options.clone();
+            let open =
+                move || Ok(CsvReader::open(Blocking(file), &options)?.with_empty_rows(empty));
+            Ok((deferred(open), size))
         }
     }
 }
 
-fn line_reader(input: impl Read + Send + 'static, separator: u8, empty: EmptyRecords) -> Reader {
-    let mut reader = LineReader::new(input, separator, empty);
-    Box::new(iter::from_fn(move || reader.next_chunk().transpose()))
-}
-
-/// Creates a reader of CSV rows. Reading the header may block, so it is put off until the first chunk is requested.
-fn csv_reader(input: Box<dyn Read + Send>, options: CsvOptions, empty: EmptyRecords) -> Reader {
-    let opened = iter::once_with(move || CsvReader::open(input, &options));
-    Box::new(opened.flat_map(move |opened| -> Reader {
+/// Puts off `open`, which may block on a pipe, until the first chunk is requested.
+fn deferred<R>(open: impl FnOnce() -> io::Result<R> + Send + 'static) -> Reader
+where
+    R: Iterator<Item = io::Result<Chunk>> + Send + 'static,
+{
+    Box::new(iter::once_with(open).flat_map(|opened| -> Reader {
         match opened {
-            Ok(reader) => Box::new(reader.with_empty_rows(empty)),
+            Ok(reader) => Box::new(reader),
             Err(error) => Box::new(iter::once(Err(error))),
         }
     }))

@@ -14,7 +14,11 @@ impl Read for Trickle<'_> {
 }
 
 fn read(input: &[u8], separator: u8, step: usize) -> (Vec<ListRecord>, u64) {
-    let mut records = LineReader::new(Trickle(input, step), separator, EmptyRecords::Skip);
+    let mut records = LineReader::new(
+        Trickle(input, step),
+        LineFormat::exact(separator),
+        EmptyRecords::Skip,
+    );
     let mut all = Vec::new();
     let mut bytes = 0;
     while let Some(chunk) = records.next_chunk().unwrap() {
@@ -39,6 +43,23 @@ fn lines_end_with_newlines_and_empty_ones_are_skipped() {
 }
 
 #[test]
+fn carriage_returns_end_the_lines_of_a_list_without_newlines() {
+    assert_eq!(bodies(b"a\r\rb\rc", b'\n'), [b"a", b"b", b"c"]);
+    assert_eq!(bodies(b"a\rb\n", b'\n'), [b"a\rb"]);
+    assert_eq!(bodies(b"\na\rb", b'\n'), [b"a\rb"]);
+    assert_eq!(bodies(b"a\rb", b'\0'), [b"a\rb"]);
+}
+
+#[test]
+fn a_short_first_line_does_not_wait_for_more_input() {
+    let (pipe, mut writer) = io::pipe().unwrap();
+    io::Write::write_all(&mut writer, b"a\n").unwrap();
+
+    let mut reader = LineReader::open(pipe, LineFormat::exact(b'\n'), EmptyRecords::Skip).unwrap();
+    assert_eq!(reader.next().unwrap().unwrap().records[0].body, b"a");
+}
+
+#[test]
 fn records_with_nul_keep_every_other_byte() {
     let expected: [&[u8]; 3] = [b"a\nb", b"c\r\n", b"d"];
     assert_eq!(bodies(b"a\nb\0c\r\n\0\0d", b'\0'), expected);
@@ -49,8 +70,11 @@ fn a_record_that_no_broker_takes_is_passed_over_without_being_kept() {
     let long = "x".repeat(1 << 20);
     let input = format!("ok\n{long}\nnext\nyyyyyyyyyyy\nlast");
     for step in [1000, 1 << 21] {
-        let mut records =
-            LineReader::new(Trickle(input.as_bytes(), step), b'\n', EmptyRecords::Skip);
+        let mut records = LineReader::new(
+            Trickle(input.as_bytes(), step),
+            LineFormat::exact(b'\n'),
+            EmptyRecords::Skip,
+        );
         records.max = 10;
         let mut all = Chunk::default();
         while let Some(chunk) = records.next_chunk().unwrap() {

@@ -4,7 +4,9 @@ use super::job_args::JobArgs;
 use super::request::RunRequest;
 use std::ffi::OsString;
 use wq_job::record::source::is_separator;
-use wq_sender::{CombinedList, EmptyRecords, Link, ListConfig, ListSource, ValueSource};
+use wq_sender::{
+    CombinedList, EmptyRecords, LineFormat, Link, ListConfig, ListSource, ValueSource,
+};
 
 /// Returns the command of `request`, and the lists of `-a`, `:::` and `::::` in GNU parallel's order.
 pub fn split(request: &RunRequest) -> Result<(&[OsString], Vec<CombinedList>), String> {
@@ -15,7 +17,7 @@ pub fn split(request: &RunRequest) -> Result<(&[OsString], Vec<CombinedList>), S
     let (plain_link, paired_link) = if request.list.is_linked {
         (Link::Longest, Link::Longest)
     } else {
-        (Link::Product, Link::Shortest)
+        (Link::Product, Link::Paired)
     };
 
     // The files of `-a` come first.
@@ -56,8 +58,10 @@ pub fn split(request: &RunRequest) -> Result<(&[OsString], Vec<CombinedList>), S
 /// Returns how the inputs are read. `lists` are those of `-a`, `:::` and `::::`. Returns `None` if a `:::` has no word
 /// after it, so that there are no inputs. Fails with a usage error.
 pub fn list_config(args: &JobArgs, lists: Vec<CombinedList>) -> Result<Option<ListConfig>, String> {
-    let separator = if args.has_nul_list { b'\0' } else { b'\n' };
-    let named_source = args.list.source(separator);
+    let format = line_format(args);
+    let named_source = args
+        .list
+        .source(format.clone(), args.worker.command.field_names());
     if named_source.is_some() && !lists.is_empty() {
         let option = if args.list.csv.is_some() {
             "--csv"
@@ -74,18 +78,28 @@ pub fn list_config(args: &JobArgs, lists: Vec<CombinedList>) -> Result<Option<Li
 
     let is_empty =
         |list: &CombinedList| matches!(&list.source, ValueSource::Words(words) if words.is_empty());
-    if lists.iter().any(is_empty) {
+    // A list without words is an error if its partner has values, which shows only when the lists are loaded.
+    let has_pairs = lists.iter().skip(1).any(|list| list.link == Link::Paired);
+    let has_no_inputs = if has_pairs {
+        lists.iter().all(is_empty)
+    } else {
+        lists.iter().any(is_empty)
+    };
+    if has_no_inputs {
         return Ok(None);
     }
 
-    let lines = |path| ListSource::Lines { path, separator };
+    let lines = |path| ListSource::Lines {
+        path,
+        format: format.clone(),
+    };
     let source = match &lists[..] {
         [] => named_source.unwrap_or_else(|| lines("-".into())),
         [only] => match &only.source {
             ValueSource::File(path) => lines(path.clone()),
             ValueSource::Words(words) => return Ok(Some(of_words(words.clone(), args))),
         },
-        _ => ListSource::Combined { lists, separator },
+        _ => ListSource::Combined { lists, format },
     };
 
     Ok(Some(ListConfig {
@@ -93,6 +107,20 @@ pub fn list_config(args: &JobArgs, lists: Vec<CombinedList>) -> Result<Option<Li
         group: args.stdin_group(),
         empty: args.list.empty_records(),
     }))
+}
+
+/// Returns how a list is split. Each line counts with `-0`, and in a group on stdin.
+fn line_format(args: &JobArgs) -> LineFormat {
+    if args.has_nul_list {
+        return LineFormat::exact(b'\0');
+    }
+    if args.stdin_group().is_some() {
+        return LineFormat::exact(b'\n');
+    }
+    LineFormat {
+        separator: b'\n',
+        blank: args.worker.command.blank_lines(),
+    }
 }
 
 /// Makes `words` the inputs, even the empty words. They are read as NUL-terminated records, unless `-n` groups them
