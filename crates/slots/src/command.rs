@@ -297,9 +297,10 @@ impl TaskCommand {
         self.arguments.terminator_warning(body)
     }
 
-    /// Returns those of the `inputs` that the command may take for options. Only `worker run` looks for them.
+    /// Returns those of the `inputs` that the command may take for options. A plain worker looks for them only
+    /// under `-X`.
     pub(super) fn inputs_like_options(&self, inputs: &[Input<'_>]) -> Vec<Vec<u8>> {
-        if !self.is_for_run {
+        if !self.is_for_run && !self.takes_groups() {
             return Vec::new();
         }
         inputs

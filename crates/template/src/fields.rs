@@ -135,8 +135,14 @@ impl<'a> Fields<'a> {
 
         let field = describe_missing(&format!("{prefix}{path}"), word);
         let present = self.list_names(prefix);
+        // Text such as jq's `{a: .b}` was hardly meant as a field.
+        let advice = if path.contains(':') {
+            "; if the braces are text, double them"
+        } else {
+            ""
+        };
         Err(format!(
-            "the task has no {field}; fields present: {present}"
+            "the task has no {field}{advice}; fields present: {present}"
         ))
     }
 

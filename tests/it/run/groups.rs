@@ -211,6 +211,8 @@ $ seq 3 | new_task --quiet -n 2 --file -; worker --exit-when-empty -- echo {} 2>
 1
 $ worker dead replay 2> /dev/null > /dev/null; worker --quiet -X --exit-when-empty -- echo
 1 2
+$ touch ./-n; printf '%s\n' -n a | new_task --quiet -n 2 --file -; worker -X --exit-when-empty -- echo 2>&1 | grep -c 'take this file'
+1
 $ seq 700000 > list; new_task --quiet -n 700000 --file list; worker --quiet -X --exit-when-empty -- printf '%s\n' | cmp - list
 $ new_task --quiet -n 700000 --file list; worker -X --exit-when-empty -- true {#} {} 2>&1 | grep -c 'a group is not split'
 1

@@ -71,6 +71,7 @@ fn paired_lists_lose_only_the_empty_lines_that_shift_no_partner() {
     for (line, expected) in [
         (":::: left ::::+ right", "a 1,'' 2,d 4,"),
         (":::: left :::+ 1 2 '' 4", "a 1,'' 2,'' '',d 4,"),
+        ("--link :::: right ::: a b c d e", "1 a,2 b,'' c,4 d,'' e,"),
         ("--link :::: left ::: 1 2", "a 1,'' 2,'' 1,d 2,"),
         (
             "--keep-empty :::: right :::+ a b c d e",

@@ -176,7 +176,7 @@ fn a_terminal_shows_the_word() {
 fn nothing_that_is_stored_has_a_word_although_stderr_is_a_terminal() {
     for (command, error) in [
         (
-            r#"true {city} -d '{"key":"SECRET"}'"#,
+            "true {city} -d '{key:SECRET}'",
             "no field for the text in braces in word 4 of COMMAND",
         ),
         (

@@ -66,10 +66,10 @@ fn a_recorded_job_is_read_and_continued() {
     for (line, text) in [
         ("history", "sent 5+, done 1, dead 0, cancelled 0"),
         ("history", "sender vm:24507 is still sending, or was killed"),
-        // A marked group of one line fills a placeholder without its newline.
+        // The lines of a marked group fill a placeholder without their newlines.
         (
-            "--history --quiet --max-tasks 4 -- printf <%s> {}",
-            "<a\nb\n><c><slow><bad>",
+            "--history --quiet --max-tasks 4 -X -- printf <%s> {}",
+            "<a><b><c><slow><bad>",
         ),
         ("history", "sent 5+, done 5, dead 0, cancelled 0"),
         ("history list --body bad", "done   #2"),

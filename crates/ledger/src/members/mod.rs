@@ -182,9 +182,15 @@ impl Memberships {
         }
         (0..successes).for_each(|_| offer(Claim::Inherited));
 
+        // Each inherited success replaces an unfinished occurrence.
         for sighting in sightings {
-            if matches!(sighting.claim, Claim::Unfinished(_)) {
-                offer(sighting.claim);
+            match sighting.claim {
+                Claim::Unfinished(seat) if successes > 0 => {
+                    self.overruled.push(seat.entry);
+                    successes -= 1;
+                }
+                Claim::Unfinished(_) => offer(sighting.claim),
+                Claim::New | Claim::Inherited | Claim::Done(_) => {}
             }
         }
     }
@@ -227,7 +233,7 @@ impl Memberships {
         }
     }
 
-    /// Returns the entries of the job's successes that no longer count, because a newer job has not done their inputs.
+    /// Returns the job's entries that no longer count, because a newer job has another outcome for their inputs.
     pub fn take_overruled(&mut self) -> Vec<u32> {
         mem::take(&mut self.overruled)
     }

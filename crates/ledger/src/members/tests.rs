@@ -49,7 +49,7 @@ fn an_input_is_done_as_often_as_the_latest_job_with_it_has_done_it() {
         (&["AA aa"], 0, "aaaaa", "aaa", &[]),
         (&["bc", "AB CD"], 0, "abcd", "bc", &[]),
         (&["bc", "AB CD"], 1, "abcd", "bc", &[1, 2]),
-        (&["BC", "AB cd"], 1, "abbcd", "bd", &[]),
+        (&["BC", "AB cd"], 1, "abbcd", "bd", &[2]),
     ] {
         assert_eq!(
             left_to_run(jobs, own, list),

@@ -72,37 +72,47 @@ fn load_factor(
     let skips_rows = is_paired && empty == EmptyRecords::Skip && format.blank != BlankLines::Data;
 
     let mut factor = Vec::new();
-    let mut skipped = 0;
     for list in lists {
         factor.push(match &list.source {
             ValueSource::Words(words) => {
                 let words = words.iter().cloned();
                 words.map(OsString::into_encoded_bytes).collect()
             }
-            ValueSource::File(path) => {
-                let mut values = load(path, format, while_reading, remarks)
-                    .map_err(|error| read_error(path, error))?;
-                while skips_rows && values.pop_if(|last| format.blank.is_empty(last)).is_some() {
-                    skipped += 1;
-                }
-                values
-            }
+            ValueSource::File(path) => load(path, format, while_reading, remarks)
+                .map_err(|error| read_error(path, error))?,
         });
     }
 
-    let has_one_length = factor.iter().all(|values| values.len() == factor[0].len());
-    if !has_one_length && lists.last().is_some_and(|list| list.link == Link::Paired) {
+    // Under `--link`, a list that has lost its empty last value would start again too early.
+    let is_paired_strictly = lists.last().is_some_and(|list| list.link == Link::Paired);
+    let mut skipped = 0;
+    if skips_rows && (is_paired_strictly || !have_one_length(&factor)) {
+        for (list, values) in lists.iter().zip(&mut factor) {
+            while is_file(list) && values.pop_if(|last| format.blank.is_empty(last)).is_some() {
+                skipped += 1;
+            }
+        }
+    }
+
+    if is_paired_strictly && !have_one_length(&factor) {
         return Err(different_lengths(&factor, skipped));
     }
 
-    let are_files = lists
-        .iter()
-        .all(|list| matches!(list.source, ValueSource::File(_)));
-    if skips_rows && are_files && has_one_length {
+    if skips_rows && lists.iter().all(is_file) && have_one_length(&factor) {
         skipped += remove_blank_rows(&mut factor, &format.blank);
     }
     remarks.empty += skipped;
     Ok(factor)
+}
+
+fn is_file(list: &CombinedList) -> bool {
+    matches!(list.source, ValueSource::File(_))
+}
+
+fn have_one_length(lists: &[Values]) -> bool {
+    lists
+        .array_windows()
+        .all(|[one, next]| one.len() == next.len())
 }
 
 /// Removes the positions at which all `lists`, which have one length, are blank. Returns the number of removed lines.

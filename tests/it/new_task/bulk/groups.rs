@@ -109,9 +109,9 @@ fn an_interrupt_counts_the_incomplete_group() {
 }
 
 #[test]
-fn a_group_in_a_placeholder_causes_one_warning() {
+fn a_group_in_a_placeholder_fails_unless_it_has_one_line() {
     let broker = env::shared();
-    for (list, warnings) in [("a,1\nb,2\nc,3\nd,4\n", 1), ("a,1\n", 0)] {
+    for (list, code, printed) in [("a,1\nb,2\n", 1, ""), ("a,1\n", 0, "a\n")] {
         let admin = Admin::new(broker, "group-placeholder");
         send(&admin.queue, list, &["-n2"]).expect(0);
         let mut worker = env::on("worker", &broker.url, &admin.queue);
@@ -123,13 +123,8 @@ fn a_group_in_a_placeholder_causes_one_warning() {
             "echo",
             "{1}",
         ]);
-        let ended = env::spawn(worker).ended().expect(0);
-        assert!(ended.stdout.starts_with("a\n"), "{ended}");
-        assert_eq!(
-            ended.stderr.matches("several lines").count(),
-            warnings,
-            "{ended}"
-        );
+        let ended = env::spawn(worker).ended().expect(code);
+        assert_eq!(ended.stdout, printed);
     }
 }
 

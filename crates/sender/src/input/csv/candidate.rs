@@ -117,8 +117,17 @@ fn find_header(rows: &[Row]) -> usize {
 /// Whether `row` leaves columns unnamed that the next row `names`, like the merged cells above groups of columns.
 fn is_above_header(row: &Row, names: &Row, below: &[Row]) -> bool {
     let is_gap = |column| row.cell(column).is_empty() && !names.cell(column).is_empty();
-    let has_gap = (1..names.fields.len()).any(is_gap);
-    has_gap && row.value_count() < names.value_count() && names_values(names, below)
+    let gaps: Vec<_> = (0..names.fields.len())
+        .filter(|column| is_gap(*column))
+        .collect();
+
+    // A single gap may be a column without a name, unless it has its name in the next row.
+    let has_merged_cells = match gaps[..] {
+        [] | [0] => false,
+        [column] => is_typical(below, column, is_value),
+        _ => true,
+    };
+    has_merged_cells && row.value_count() < names.value_count() && names_values(names, below)
 }
 
 /// Whether the rows `above` the presumed `header` are clearly a title. They could also be the start of a single column,
@@ -170,7 +179,6 @@ fn later_header<'a>(header: &Row, below: &'a [Row]) -> Option<&'a Row> {
 
 /// Whether `row` has only words, and one of them stands above a column of numbers or paths.
 pub(super) fn names_values(row: &Row, below: &[Row]) -> bool {
-    let is_value = |value: &str| matches!(Cell::of(value), Cell::Number | Cell::Path);
     let is_above_values =
         |column| !row.cell(column).is_empty() && is_typical(below, column, is_value);
 
@@ -214,7 +222,11 @@ pub(super) fn is_typical(rows: &[Row], column: usize, test: impl Fn(&str) -> boo
     2 * values.clone().filter(|value| test(value)).count() >= values.count().max(1)
 }
 
-fn has_only_words(row: &Row) -> bool {
+fn is_value(cell: &str) -> bool {
+    matches!(Cell::of(cell), Cell::Number | Cell::Path)
+}
+
+pub(super) fn has_only_words(row: &Row) -> bool {
     row.values()
         .all(|value| matches!(Cell::of(value), Cell::Code | Cell::Text))
 }
@@ -223,7 +235,7 @@ fn has_number(row: &Row) -> bool {
     row.values().any(|value| Cell::of(value) == Cell::Number)
 }
 
-fn has_phrase(row: &Row) -> bool {
+pub(super) fn has_phrase(row: &Row) -> bool {
     row.values().any(|value| value.contains(' '))
 }
 

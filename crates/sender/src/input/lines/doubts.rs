@@ -4,8 +4,8 @@ use crate::input::json_advice::pipeline;
 use memchr::memchr3_iter;
 use wq_base::BOM;
 
-const NUL: &str =
-    "contains a NUL byte; NUL-terminated tasks, such as those of `find -print0`, need --null";
+const NUL: &str = "contains a NUL byte; NUL-terminated tasks, such as those of `find -print0`, need --null; UTF-16 \
+    needs a byte order mark";
 const CARRIAGE_RETURN: &str =
     "contains a carriage return; if that is meant to end a line, use `tr '\\r' '\\n'`";
 const INNER_BOM: &str = "contains a byte order mark (U+FEFF); if the list was joined \

@@ -59,3 +59,49 @@ fn a_missing_column_leaves_the_header_to_the_detection() {
     let parsed = parse_for("a,b\n1,2\n", &["a", "c"]).unwrap();
     assert_eq!(parsed.bodies, [r#"{"a":"1","b":"2"}"#]);
 }
+
+#[test]
+fn a_value_that_equals_the_name_makes_no_header() {
+    for (text, column, first) in [
+        (
+            "path,kind\na,dir\nb,file\nc,dir\n",
+            "file",
+            r#"{"path":"a","kind":"dir"}"#,
+        ),
+        (
+            "id,type\n1,user\n2,bot\n",
+            "user",
+            r#"{"id":"1","type":"user"}"#,
+        ),
+        ("x,y\n1,2\n,3\n", "column1", r#"{"x":"1","y":"2"}"#),
+    ] {
+        assert_eq!(parse_for(text, &[column]).unwrap().bodies[0], first);
+    }
+}
+
+#[test]
+fn a_title_that_has_the_name_makes_no_header() {
+    for (text, column, body) in [
+        (
+            "Email\n\nname;email\nann;a@x\n",
+            "email",
+            r#"{"name":"ann","email":"a@x"}"#,
+        ),
+        (
+            "Sales,,\narea,sales,year\nnorth,10,2020\n",
+            "sales",
+            r#"{"area":"north","sales":"10","year":"2020"}"#,
+        ),
+    ] {
+        assert_eq!(parse_for(text, &[column]).unwrap().bodies, [body]);
+    }
+
+    let two_dates = "Date,2024-01-31\nAccount,123\n\nDate,Amount\n2024-01-02,10\n";
+    assert!(parse_for(two_dates, &["date"]).is_err());
+}
+
+#[test]
+fn a_header_with_an_unnamed_column_is_no_title() {
+    let error = parse_for("name,,score\nann,x,absent\nbob,y,7\ncarl,z,9\n", &[]).unwrap_err();
+    assert!(error.contains("column 2 has a value"), "{error}");
+}
