@@ -28,7 +28,7 @@ pub enum Syntax {
     },
     /// `--output`: `{out}` is recognised in addition to the placeholders of `OutputTemplate::syntax`.
     WithOutput(Box<OutputTemplate>),
-    /// Another syntax under [`Rules::Format15`], for a stored job.
+    /// Another syntax under the rules of the jobs stored up to format 15.
     OfFormat15(Box<Self>),
 }
 

@@ -104,7 +104,7 @@ fn a_command_that_cannot_take_several_inputs_is_refused() {
 #[test]
 fn resuming_skips_exactly_the_inputs_that_have_succeeded() {
     check(
-        r#"
+        r"
 $ touch bad/5; seq 9 | run -X -j 3 ./job {#}: {} 2> /dev/null
 1: 1 2 3
 3: 7 8 9
@@ -124,7 +124,7 @@ c x
 $ rm bad/*; pairs
 a x
 y b
-"#,
+",
     );
 }
 
@@ -206,7 +206,7 @@ fn no_command_exceeds_a_low_limit_with_a_large_environment() {
 #[test]
 fn a_plain_worker_passes_a_group_as_arguments_only_on_request() {
     check(
-        r#"
+        r"
 $ seq 3 | new_task --quiet -n 2 --file -; worker --exit-when-empty -- echo {} 2>&1 | grep -c 'give the worker -X'
 1
 $ worker dead replay 2> /dev/null > /dev/null; worker --quiet -X --exit-when-empty -- echo
@@ -216,7 +216,7 @@ $ touch ./-n; printf '%s\n' -n a | new_task --quiet -n 2 --file -; worker -X --e
 $ seq 700000 > list; new_task --quiet -n 700000 --file list; worker --quiet -X --exit-when-empty -- printf '%s\n' | cmp - list
 $ new_task --quiet -n 700000 --file list; worker -X --exit-when-empty -- true {#} {} 2>&1 | grep -c 'a group is not split'
 1
-"#,
+",
     );
 }
 

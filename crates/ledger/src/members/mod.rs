@@ -163,7 +163,7 @@ impl Memberships {
                 claim,
                 is_taken: false,
                 passed: 0,
-            })
+            });
         };
 
         let of_latest = sightings.iter().filter(|sighting| sighting.job == latest);
