@@ -1,0 +1,325 @@
+//! Starts the process of an attempt, feeds it, and reads its output until it has ended.
+
+use super::SHORT_READ_DELAY;
+use crate::command::Paths;
+use crate::forwarding::Capture;
+use crate::process::child::{Child, SPAWN_TIME, Stdin};
+use crate::process::deadline::Deadline;
+use crate::process::session;
+use crate::slot::Slot;
+use crate::{DeliveredTask, ExitStatus, remaining};
+use rustix::event::PollFlags;
+use rustix::process::Pid;
+use std::time::{Duration, Instant};
+use std::{io, thread};
+use wq_template::Input;
+
+/// The interval between attempts to buffer output while the disk is full.
+const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long `worker run` waits, after a command has exited, for output from the command's background processes. If this
+/// timeout expires once, the worker warns, and waits only briefly after later commands.
+const LATE_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
+
+const LATE_OUTPUT: &str = "a command has left a process running in the background, whose later output is dropped; end \
+    the command with `wait`, or redirect that process's output";
+
+const NEEDLESS_WAIT: &str = "a command has left a process running in the background, which delays the worker by up to \
+    a second; to avoid the wait, redirect that process's stdout and stderr";
+
+/// What the process of an attempt needs.
+pub(super) struct Process<'a, 'capture> {
+    pub slot: &'a Slot,
+    pub job: &'a DeliveredTask,
+    pub paths: Paths<'a>,
+    pub buffer: &'a mut [u8],
+    pub capture: &'a mut Capture<'capture>,
+    pub read_delay: Duration,
+}
+
+pub(super) struct ProcessEnd {
+    pub pid: Pid,
+    pub status: ExitStatus,
+    /// How many bytes were written to stdin, and how many of those the process has not read.
+    pub written: u64,
+    pub unread: u64,
+}
+
+impl Process<'_, '_> {
+    /// Runs the command for `inputs`. If this system finds a group too long, runs its halves in turn until one fails, because
+    /// the group's sender cannot know the limit and the environment here.
+    pub(super) fn run_in_parts(&mut self, inputs: &[Input<'_>]) -> io::Result<ProcessEnd> {
+        let may_split = inputs.len() > 1 && self.slot.command().may_split_groups();
+        match self.run(inputs) {
+            Err(error) if may_split && error.kind() == io::ErrorKind::ArgumentListTooLong => {}
+            end => return end,
+        }
+
+        let (first, second) = inputs.split_at(inputs.len() / 2);
+        let end = self.run_in_parts(first)?;
+        if end.status != ExitStatus::Exit(0) && !self.slot.command().is_ok_exit(&end.status) {
+            return Ok(end);
+        }
+        self.run_in_parts(second)
+    }
+
+    /// Starts the command for `inputs`, writes the task's body to its stdin, collects its output and reaps it.
+    fn run(&mut self, inputs: &[Input<'_>]) -> io::Result<ProcessEnd> {
+        let Self {
+            slot,
+            job,
+            paths,
+            read_delay,
+            ..
+        } = *self;
+        let (buffer, capture) = (&mut *self.buffer, &mut *self.capture);
+        let command = slot.command();
+        let body = &job.task.body[..];
+
+        // The worker retains the pipe's read end, so that it can count afterwards how much of the body was left unread.
+        let stdin = if command.reads_body() && !body.is_empty() {
+            Stdin::RetainedPipe
+        } else {
+            Stdin::File(command.dev_null())
+        };
+        let mut child = slot.spawn(job, inputs, paths, stdin, capture.inherited_stdout())?;
+        let started = Instant::now();
+
+        let (written, mut deadline) =
+            exchange_until_exit(slot, &mut child, body, buffer, capture, read_delay);
+        let unread = child.unread_input();
+
+        // A command that traps TERM may exit with 0 just before the same signal reaches the worker. A brief wait keeps such
+        // an exit from counting as a success.
+        slot.allow_stop_signal_to_arrive(&child, started.elapsed());
+        let pid = child.pid();
+        let timed_out = deadline.timed_out();
+        if command.is_shell_line() {
+            remaining::await_processes(slot, pid, || {
+                read_or_pause(&mut child, buffer, capture);
+                deadline.enforce(slot.control());
+            });
+        }
+
+        let status = child.reap(slot.control());
+        read_late_output(slot, child, buffer, capture);
+        Ok(ProcessEnd {
+            pid,
+            status: timed_out.unwrap_or(status),
+            written,
+            unread,
+        })
+    }
+}
+
+/// Decides when the output of a running command is read.
+struct ReadSchedule {
+    /// When to read next. `None` means as soon as there is output.
+    postponed_until: Option<Instant>,
+    has_warned_of_no_room: bool,
+}
+
+impl ReadSchedule {
+    fn new(slot: &Slot, read_delay: Duration) -> Self {
+        // With `--log-dir`, read without delay. A log file needs stdout and stderr in their original order, which only
+        // immediate reads of both pipes preserve.
+        let postponed_until = if slot.has_logs() {
+            None
+        } else {
+            Some(Instant::now() + read_delay)
+        };
+        Self {
+            postponed_until,
+            has_warned_of_no_room: false,
+        }
+    }
+
+    /// Reads the output of `child` if that is due. If it is due but not possible yet, postpones it.
+    fn read_if_due(
+        &mut self,
+        slot: &Slot,
+        child: &mut Child,
+        buffer: &mut [u8],
+        capture: &mut Capture<'_>,
+        deadline: &mut Deadline,
+    ) {
+        let now = Instant::now();
+        if self.postponed_until.is_some_and(|at| now < at) {
+            return;
+        }
+
+        // The output must not overtake the line that announces the task's start.
+        if slot.awaits_start_line() {
+            self.postponed_until = Some(now + SHORT_READ_DELAY);
+            return;
+        }
+
+        if let Err(reason) = capture.make_room() {
+            if !self.has_warned_of_no_room {
+                self.has_warned_of_no_room = true;
+                slot.outbox()
+                    .warn_always(reason + "; the command is blocked until there is room");
+            }
+            self.postponed_until = Some(now + DISK_RETRY_INTERVAL);
+            return;
+        }
+
+        // Behind a slow reader, the command refills its pipe while each piece is written.
+        let pid = child.pid();
+        read_pieces(child, buffer, capture, || {
+            deadline.enforce_if_running(pid, slot.control());
+        });
+        self.postponed_until = None;
+    }
+}
+
+/// Writes `body` to the `child` and reads its output, until the child has exited. Returns how many bytes were written,
+/// and the deadline that was enforced.
+fn exchange_until_exit(
+    slot: &Slot,
+    child: &mut Child,
+    body: &[u8],
+    buffer: &mut [u8],
+    capture: &mut Capture<'_>,
+    read_delay: Duration,
+) -> (u64, Deadline) {
+    let mut deadline = Deadline::for_task(slot.command().limits(), slot.control());
+    let mut reads = ReadSchedule::new(slot, read_delay);
+    let mut unwritten = body;
+
+    while !child.has_exited() {
+        unwritten = child.write(unwritten);
+        if unwritten.is_empty() {
+            child.close_stdin();
+        }
+
+        reads.read_if_due(slot, child, buffer, capture, &mut deadline);
+        deadline.enforce_if_running(child.pid(), slot.control());
+
+        // Wait until the command exits or accepts input, or a timer is due. New output ends the wait too, unless
+        // reading is postponed.
+        let mut interest = PollFlags::OUT;
+        interest.set(PollFlags::IN, reads.postponed_until.is_none());
+        let next_timer = deadline
+            .due()
+            .into_iter()
+            .chain(reads.postponed_until)
+            .min();
+        child.poll(interest, next_timer);
+    }
+
+    // If the line that announces the task's start is still not printed, the output must wait for it in the buffer.
+    if slot.awaits_start_line() {
+        capture.buffer_all();
+    }
+    // Under `--transfer`, the outcome may come only after the lines of the slot's next command.
+    if slot.command().transfer().is_none() {
+        capture.end_live_output();
+    }
+
+    // The command has exited, so all its own output is in the pipes. Read that without waiting for the end of the
+    // pipes, which its background processes may keep open for long.
+    read_output(child, buffer, capture);
+    ((body.len() - unwritten.len()) as u64, deadline)
+}
+
+/// Reads the output of the processes that an exited command has left, or waits briefly if there is none.
+fn read_or_pause(child: &mut Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
+    if capture.make_room().is_err() {
+        thread::sleep(SPAWN_TIME);
+    } else if child.await_late_output(SPAWN_TIME) {
+        read_output(child, buffer, capture);
+    }
+}
+
+/// Reads what the command's background processes write after the command has exited, such as the `tee` of
+/// `exec > >(tee log)`.
+fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
+    let has_warned = slot.has_warned(LATE_OUTPUT);
+    // Only `worker run` waits long, and only until the warning about late output has been printed.
+    let waits_long = capture.is_for_run() && !has_warned && !slot.control().is_interrupted();
+    let limit = if waits_long {
+        LATE_OUTPUT_TIMEOUT
+    } else {
+        SPAWN_TIME
+    };
+
+    let LateOutput { waited, has_output } = await_end_of_output(&mut child, buffer, capture, limit);
+
+    if !child.has_open_output() {
+        let has_waited_in_vain = !has_output && waited > LATE_OUTPUT_TIMEOUT / 2;
+        if has_waited_in_vain {
+            slot.warn_once(NEEDLESS_WAIT);
+        }
+    } else if waits_long {
+        slot.warn_always_once(LATE_OUTPUT);
+    } else if !has_warned && !slot.control().is_interrupted() {
+        warn_if_process_is_left(slot, &child);
+    }
+
+    child.close();
+}
+
+/// The result of waiting for the output of a command's background processes.
+struct LateOutput {
+    waited: Duration,
+    has_output: bool,
+}
+
+/// Reads the output of an exited command until its pipes end, `limit` has passed, or there is no room for more.
+fn await_end_of_output(
+    child: &mut Child,
+    buffer: &mut [u8],
+    capture: &mut Capture<'_>,
+    limit: Duration,
+) -> LateOutput {
+    let mut waited = Duration::ZERO;
+    let mut has_output = false;
+    while child.has_open_output() && waited < limit && capture.make_room().is_ok() {
+        let start = Instant::now();
+        if child.await_late_output(SPAWN_TIME) {
+            has_output = true;
+            read_output(child, buffer, capture);
+        }
+
+        // Count at most twice the poll timeout as time waited. An iteration takes longer only if the worker and the
+        // command's background processes were suspended, and a suspension must not use up the time limit.
+        waited += start.elapsed().min(2 * SPAWN_TIME);
+    }
+    LateOutput { waited, has_output }
+}
+
+/// Warns that later output is dropped, if `child` has really left a process behind. After a short wait, an open pipe
+/// does not prove that, because the machine may just be busy.
+fn warn_if_process_is_left(slot: &Slot, child: &Child) {
+    let has_leftovers = session::members(&[child.pid()].into()).next().is_some();
+    if has_leftovers {
+        slot.warn_once(LATE_OUTPUT);
+    }
+}
+
+fn read_output(child: &mut Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
+    read_pieces(child, buffer, capture, || {});
+}
+
+fn read_pieces(
+    child: &mut Child,
+    buffer: &mut [u8],
+    capture: &mut Capture<'_>,
+    mut after_piece: impl FnMut(),
+) {
+    child.read_stdout(buffer, |bytes| {
+        capture.stdout(bytes);
+        after_piece();
+    });
+    if capture.has_lost_reader() {
+        // The reader of the worker's stdout is gone. Closing the pipe gives the command SIGPIPE, as if it had written
+        // to the worker's stdout itself.
+        child.close_stdout();
+    }
+
+    child.read_stderr(buffer, |bytes| {
+        capture.stderr(bytes);
+        after_piece();
+    });
+}
