@@ -1,6 +1,6 @@
 //! The literal braces in a word of a command with named fields, where any text in braces could name a field.
 
-use crate::parse::{Rules, Syntax, braced};
+use crate::rules::Rules;
 
 /// How the doubled braces of one word are read.
 pub(crate) enum Braces {
@@ -19,10 +19,8 @@ pub(crate) enum Opening {
 }
 
 impl Braces {
-    pub(crate) fn new(syntax: &Syntax, word: &[u8]) -> Self {
-        if *syntax.base() != Syntax::Fields {
-            Self::Plain
-        } else if syntax.rules() == Rules::Current && are_balanced(word) {
+    pub(crate) fn beside_fields(word: &[u8], rules: Rules) -> Self {
+        if rules == Rules::Current && are_balanced(word) {
             Self::Nested { open: Vec::new() }
         } else {
             Self::Escaped
@@ -67,4 +65,11 @@ fn are_balanced(word: &[u8]) -> bool {
         _ => Some(depth),
     });
     depth == Some(0)
+}
+
+/// Returns the content of the pair of braces at the start of `text`, unless it contains another brace.
+pub(super) fn braced(text: &[u8]) -> Option<&str> {
+    let rest = text.strip_prefix(b"{")?;
+    let end = memchr::memchr2(b'{', b'}', rest).filter(|at| rest[*at] == b'}')?;
+    std::str::from_utf8(&rest[..end]).ok()
 }

@@ -1,11 +1,10 @@
 //! Fills the placeholders of a command's arguments. A value that was filled in is never split into words or searched
 //! for placeholders.
 
-use crate::group::{ARGUMENT_OVERHEAD, NO_INPUT};
 use crate::line::{Line, quoted_value};
 use crate::parse::{Segment, Syntax};
 use crate::path::Modifier;
-use crate::values::{Input, Values, columns};
+use crate::values::{ARGUMENT_OVERHEAD, Input, NO_INPUT, Values, columns};
 use std::ffi::{CString, OsString};
 use wq_base::terms::Term;
 use wq_base::{line, quoted};

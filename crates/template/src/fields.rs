@@ -1,7 +1,7 @@
 //! Looks up the named placeholders of `--fields` in a JSON body.
 
-use crate::parse::Rules;
 use crate::path::{Modifier, split_modifier};
+use crate::rules::Rules;
 use serde::Deserializer as _;
 use serde::de::{MapAccess, SeqAccess, Visitor};
 use serde_json::Deserializer;

@@ -5,11 +5,6 @@ use crate::parse::{Segment, Syntax};
 use crate::shell::inline_script;
 use std::ffi::{OsStr, OsString};
 
-/// What the system counts for each argument besides its bytes: a pointer and a NUL.
-pub const ARGUMENT_OVERHEAD: usize = size_of::<usize>() + 1;
-
-pub(crate) const NO_INPUT: &str = "the group is empty";
-
 const NUMBERED: &str = "with -n or -X, a placeholder such as {1} could mean an input or a column; let a script number its \
     arguments, as in: -n 2 sh -c 'mv \"$1\" \"$2\"' sh {}";
 

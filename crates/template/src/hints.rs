@@ -1,6 +1,7 @@
 //! Hints for arguments that look like placeholders but are plain text.
 
-use crate::parse::{Syntax, braced, column_number};
+use crate::braces::braced;
+use crate::parse::{Syntax, column_number};
 use crate::path::split_modifier;
 use std::ffi::OsString;
 use std::path::Path;

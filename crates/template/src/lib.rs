@@ -21,6 +21,7 @@ mod parse;
 mod passed_values;
 mod path;
 mod quoting;
+mod rules;
 mod shell;
 mod surprises;
 mod tag;
@@ -29,7 +30,7 @@ mod values;
 
 pub use display::CommandDisplay;
 pub use expand::Arguments;
-pub use group::{ARGUMENT_OVERHEAD, group_mistake, inline_script_mistake, parameter_mistake};
+pub use group::{group_mistake, inline_script_mistake, parameter_mistake};
 pub use hints::{literal_placeholder_hints, log_dir_hint};
 pub use line::{Dialect, Evaluation, GuardedScript, Line, Variable, guard, take_pipe_failure};
 pub use literal::{
@@ -42,7 +43,7 @@ pub use shell::{ScriptMistake, inline_script, is_shell, script_mistake};
 pub use surprises::Surprises;
 pub use tag::{Tag, TagTemplate};
 pub use unfilled::{Invocation, Suspects, Unfilled};
-pub use values::Input;
+pub use values::{ARGUMENT_OVERHEAD, Input};
 
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,8 @@
 //! Splits an argument into literal text and placeholders.
 
-use crate::braces::Braces;
+use crate::braces::{Braces, braced};
 use crate::path::{Modifier, split_modifier};
+use crate::rules::Rules;
 
 /// Which placeholders are recognised in a command's arguments.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,15 +31,6 @@ pub enum Syntax {
     WithOutput(Box<OutputTemplate>),
     /// Another syntax under the rules of the jobs stored up to format 15.
     OfFormat15(Box<Self>),
-}
-
-/// The rules that give a command its meaning.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Rules {
-    Current,
-    /// The rules of the jobs stored up to format 15: `{/}` of `dir/` is empty, and with `--fields`, `}}` is always one
-    /// brace.
-    Format15,
 }
 
 /// A piece of a command's argument: literal text or a placeholder.
@@ -131,7 +123,10 @@ impl Syntax {
     }
 
     pub(super) fn parse(&self, argument: &[u8]) -> Vec<Segment> {
-        let mut braces = Braces::new(self, argument);
+        let mut braces = match self.base() {
+            Self::Fields => Braces::beside_fields(argument, self.rules()),
+            _ => Braces::Plain,
+        };
 
         let mut segments = Vec::new();
         let mut at = 0;
@@ -240,13 +235,6 @@ fn out_placeholder(text: &[u8]) -> Option<(Segment, usize)> {
         (OUT, modifier) => Some((Segment::Out(modifier), content.len() + 2)),
         _ => None,
     }
-}
-
-/// Returns the content of the pair of braces at the start of `text`, unless it contains another brace.
-pub(super) fn braced(text: &[u8]) -> Option<&str> {
-    let rest = text.strip_prefix(b"{")?;
-    let end = memchr::memchr2(b'{', b'}', rest).filter(|at| rest[*at] == b'}')?;
-    std::str::from_utf8(&rest[..end]).ok()
 }
 
 pub(super) fn column_number(name: &str) -> Option<usize> {

@@ -1,6 +1,6 @@
 //! The path modifiers of placeholders.
 
-use crate::parse::Rules;
+use crate::rules::Rules;
 
 /// Selects a part of a path, such as the file name for `{/}`.
 #[derive(Clone, Copy, PartialEq, Eq)]

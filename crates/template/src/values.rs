@@ -1,8 +1,9 @@
 //! The values that a task gives to placeholders.
 
 use crate::fields::Fields;
-use crate::parse::{OutputTemplate, Rules, Segment, Syntax};
+use crate::parse::{OutputTemplate, Segment, Syntax};
 use crate::path::{Modifier, file_name};
+use crate::rules::Rules;
 use memchr::memmem;
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -10,6 +11,11 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 use wq_base::{escape, split_values};
+
+/// What the system counts for each argument besides its bytes: a pointer and a NUL.
+pub const ARGUMENT_OVERHEAD: usize = size_of::<usize>() + 1;
+
+pub(crate) const NO_INPUT: &str = "the group is empty";
 
 const NO_NUMBER: &str = "the task does not say its number, for {#}";
 

@@ -22,9 +22,8 @@ pub(super) use hole::{Reader, quoted_value};
 use findings::{Exposure, Findings, is_name};
 use hole::Number;
 
-use crate::group::{ARGUMENT_OVERHEAD, NO_INPUT};
 use crate::parse::{Segment, Syntax};
-use crate::values::Values;
+use crate::values::{ARGUMENT_OVERHEAD, NO_INPUT, Values};
 use hole::{Hole, Place, Quoting};
 use std::ffi::OsString;
 use std::ops::Range;

@@ -1,6 +1,6 @@
 //! Checks rows against the column names, and encodes them as JSON objects.
 
-use super::layout::CsvOptions;
+use super::options::CsvOptions;
 use super::rows::{NO_HEADER_ADVICE, Row, Rows, malformed};
 use csv::StringRecord;
 use serde::Serializer as _;

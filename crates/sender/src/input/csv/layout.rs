@@ -3,35 +3,14 @@
 
 use super::candidate::{Candidate, is_typical, names_values};
 use super::named;
-use super::rows::{NO_HEADER_ADVICE, Quotes, malformed};
-use super::sample::{Cell, read_lines, sample_rows};
+use super::options::CsvOptions;
+use super::rows::{NO_HEADER_ADVICE, malformed};
+use super::sample::{Cell, SAMPLE_LINES, read_lines, sample_rows};
 use crate::input::json_advice::pipeline;
 use std::cmp::Reverse;
 use std::io::{self, Read};
 
 const SEPARATORS: &[u8] = b",;\t";
-
-/// The number of lines at the start of a CSV file that are examined to detect its separator and header.
-pub(super) const SAMPLE_LINES: u64 = 32;
-
-/// What the user has specified about the format of a CSV file, with the `--csv-*` options.
-#[derive(Clone, Debug, Default)]
-pub struct CsvOptions {
-    pub separator: Option<u8>,
-    pub header_line: Option<u64>,
-    /// The column names from `--csv-columns`. If they are given without `header_line`, the file has no header.
-    pub columns: Option<Vec<String>>,
-    pub quotes: Quotes,
-    /// The named placeholders of the command, without their braces.
-    pub used_columns: Vec<String>,
-}
-
-impl CsvOptions {
-    /// Whether the header has to be found, because the user has given neither its line nor the column names.
-    pub(super) fn seeks_header(&self) -> bool {
-        self.header_line.is_none() && self.columns.is_none()
-    }
-}
 
 /// The detected format of a CSV file, and any doubts about it.
 pub(super) struct Layout {

@@ -7,12 +7,13 @@ mod candidate;
 mod header;
 mod layout;
 mod named;
+mod options;
 mod rows;
 mod sample;
 #[cfg(test)]
 mod tests;
 
-pub use layout::CsvOptions;
+pub use options::CsvOptions;
 pub use rows::Quotes;
 
 use super::record::{Chunk, EmptyRecords, ListRecord, READ_SIZE};

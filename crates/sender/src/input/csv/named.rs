@@ -1,9 +1,9 @@
 //! Finds the header of a CSV file by the columns that the command names.
 
 use super::candidate::{Candidate, has_only_words, has_phrase, names_values};
-use super::layout::{CsvOptions, SAMPLE_LINES};
+use super::options::CsvOptions;
 use super::rows::Row;
-use super::sample::{read_lines, sample_rows};
+use super::sample::{SAMPLE_LINES, read_lines, sample_rows};
 use std::collections::HashSet;
 use std::io::{self, Read};
 

@@ -5,6 +5,9 @@ use memchr::memchr2_iter;
 use std::io::{self, Read};
 use std::iter;
 
+/// The number of lines at the start of a CSV file that are examined to detect its separator and header.
+pub(super) const SAMPLE_LINES: u64 = 32;
+
 /// Reads `input` until `buffer` has `count` lines, and returns those lines. The result does not depend on how many bytes
 /// each read returns.
 pub(super) fn read_lines<'a>(
