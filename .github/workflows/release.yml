@@ -1,4 +1,4 @@
-# A tag such as v1.2.0 makes a release: packages, archives, the image, checksums, a bill of
+# A tag such as v2.0.0 makes a release: packages, archives, the image, checksums, a bill of
 # materials, and an attestation of where all of them come from. Run by hand it does the same
 # and publishes nothing.
 #

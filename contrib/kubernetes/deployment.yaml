@@ -37,7 +37,7 @@ spec:
       containers:
         - name: worker
           # An image FROM the one of this project, with what your command needs.
-          image: work-queue:1.2.0
+          image: work-queue:2.0.0
           args:
             - worker
             - --metrics=0.0.0.0:9090

@@ -51,7 +51,7 @@ spec:
       containers:
         - name: worker
           # An image FROM the one of this project, with what your command needs.
-          image: work-queue:1.2.0
+          image: work-queue:2.0.0
           args:
             - worker
             - --log-format=json
