@@ -1,4 +1,4 @@
-//! Data that the releases up to 1.1.0 stored in queues and files must stay readable.
+//! Data that the releases up to 1.2.0 stored in queues and files must stay readable.
 //!
 //! The fixtures were read from those releases' queues; only the delays are shorter.
 
@@ -34,6 +34,9 @@ mod release_1_0;
 
 /// A retry and a dead letter with the headers for exchange and routing key, as 1.1.0 stored them.
 mod release_1_1;
+
+/// A job with a variable and a sample of its stdout, a blank input, and stamps without details, as 1.2.0 stored them.
+mod release_1_2;
 
 use crate::env::{self, Admin, Ended, Scratch, send_and_wait, sh, spawn, words, worker_with};
 use amiquip::{AmqpProperties, AmqpValue, FieldTable};

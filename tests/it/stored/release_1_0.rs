@@ -143,7 +143,7 @@ fn a_stamped_path_through_a_link_still_matches() {
 }
 
 /// Declares a job's empty work queue, its dead-letter queue with `dead_letters`, and its `history`.
-fn job_queues(dead_letters: &Value, history: [&str; 3]) -> Admin {
+pub(super) fn job_queues<const N: usize>(dead_letters: &Value, history: [&str; N]) -> Admin {
     let stream = json!({
         "x-max-length-bytes": 64_000_000,
         "x-queue-type": "stream",
@@ -152,7 +152,7 @@ fn job_queues(dead_letters: &Value, history: [&str; 3]) -> Admin {
     stored(&json!({
         "Q": [{}, []],
         "Q.dead": [{ "x-queue-type": "classic" }, dead_letters],
-        "Q.history": [stream, history.map(plain)],
+        "Q.history": [stream, history.map(plain).as_slice()],
     }))
 }
 
