@@ -1,9 +1,13 @@
 //! Single sentences of the reference that no test of their feature holds.
 
+use super::guide::transcript;
 use crate::env::{self, Admin, Broker, Scratch, Tls};
 use crate::run::User;
+use crate::ssh::hosts::{Hosts, PLAIN, Setup};
 use rustix::process::Signal;
+use std::collections::BTreeMap;
 use std::fs;
+use std::process::Command;
 
 /// watching.md
 #[test]
@@ -139,4 +143,113 @@ fn the_urls_of_a_cluster_may_mix_schemes() {
     }
 
     admin.wait_for_ready(2);
+}
+
+/// jobs.md
+#[test]
+fn the_example_of_tag_prints_what_the_page_shows() {
+    let page = include_str!("../../../docs/reference/jobs.md");
+    let (_, section) = page.split_once("\n## Output\n").unwrap();
+    let (section, _) = section.split_once("\n## ").unwrap();
+    let (typed, shown) = transcript(section);
+    let (_summary, output) = shown.split_last().unwrap();
+
+    let ended = User::new().bash(typed[0]).expect(0).says(": 2 done");
+
+    assert_eq!(ended.stdout.lines().collect::<Vec<_>>(), output);
+}
+
+/// jobs.md
+#[test]
+fn an_empty_word_is_an_input_and_an_empty_line_is_not() {
+    let user = User::new();
+    user.write("list", "a\n\n \nb\n");
+    let stdout_of = |arguments| {
+        let line = format!("worker run -k {arguments}");
+        user.bash(&line).expect(0).stdout
+    };
+
+    let all = "=a\n=\n= \n=b\n";
+    assert_eq!(stdout_of("echo ={} ::: a '' ' ' b"), all);
+    assert_eq!(stdout_of("echo ={} < list"), "=a\n=b\n");
+    assert_eq!(stdout_of("--keep-empty echo ={} < list"), all);
+}
+
+/// from-parallel.md
+#[test]
+fn column_zero_is_text_and_a_tag_keeps_its_separators() {
+    let user = User::new();
+
+    let ended = user.worker("run --tag --colsep , echo {0} {2} ::: a,b");
+
+    assert_eq!(ended.expect(0).stdout, "a,b\t{0} b\n");
+}
+
+/// The variables that `command` prints with `env`, except those that differ between two logins.
+fn printed_environment(command: Command) -> BTreeMap<String, String> {
+    let stdout = env::spawn(command).ended().expect(0).stdout;
+    let variables = stdout.lines().filter_map(|line| line.split_once('='));
+    variables
+        .filter(|(name, _)| !name.starts_with("SSH_") && !["_", "SHLVL"].contains(name))
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect()
+}
+
+/// hosts.md
+#[test]
+#[ignore = "needs sshd"]
+fn a_hosts_environment_differs_from_a_login_only_as_listed() {
+    let Some(mut hosts) = Hosts::new(&[]) else {
+        return;
+    };
+    let sshd = "-o 'SetEnv=TASK_OF_HOST=1 AMQP_URL=amqp://host.invalid OF_HOST=1'";
+    hosts.add("a", Setup { sshd, ..PLAIN });
+
+    let mut ssh = Command::new(hosts.path("bin/ssh"));
+    ssh.args(["a", "env"]);
+    let login = printed_environment(ssh);
+    assert_eq!(login["OF_HOST"], "1");
+
+    // Returns the names of the variables that are added, removed or changed.
+    let changes_with = |options: &str| {
+        hosts.send(&["task"]);
+        let mut worker = hosts.command(&format!("-S a --quiet --until-done {options} -- env"));
+        worker.envs([("TASK_OF_USER", "1"), ("NAMED", "1"), ("UNNAMED", "1")]);
+        let task = printed_environment(worker);
+
+        let mut names: Vec<_> = login.keys().chain(task.keys()).cloned().collect();
+        names.retain(|name| login.get(name) != task.get(name));
+        names.sort();
+        names.dedup();
+        names.join(" ")
+    };
+
+    let always = "PWD TASK_ATTEMPT TASK_ID TASK_NUMBER TASK_OF_HOST TASK_OF_USER TASK_QUEUE \
+        TASK_REDELIVERED TASK_TIMESTAMP WORKER_SLOT";
+    let named = changes_with("--env NAMED");
+    assert_eq!(named, format!("AMQP_URL NAMED {always}"));
+    let sending = changes_with("--pass-url");
+    assert_eq!(sending, format!("AMQP_URL PATH {always}"));
+}
+
+/// failures.md
+#[test]
+fn the_guide_shows_the_table_of_jobs() {
+    let page = include_str!("../../../docs/guide/failures.md");
+    let (_, block) = page.split_once("```text\n").unwrap();
+    let (shown, _) = block.split_once("```").unwrap();
+    let user = User::new();
+    user.bash("touch 1 2 3 4; worker run wc -l {} ::: 1 2 3 4 missing")
+        .expect(1);
+
+    let printed = user.worker("jobs").expect(0).stdout;
+
+    // The name, the age and the directory differ.
+    let constant_words = |table: &str| {
+        let mut lines = table.lines().map(str::split_whitespace);
+        let header: Vec<_> = lines.next().unwrap().collect();
+        let row: Vec<_> = lines.next().unwrap().collect();
+        [&header[..], &row[2..7], &row[8..]].concat().join(" ")
+    };
+    assert_eq!(constant_words(&printed), constant_words(shown));
 }
