@@ -65,7 +65,7 @@ impl Peers {
 
     fn survey(self) -> Result<PeerSurvey, Fault> {
         let mut client = Client::new(self.connector, self.queue);
-        let survey = client.broadcast(&WorkerRequest::Status, REPLY_TIMEOUT)?;
+        let survey = client.broadcast(&WorkerRequest::STATUS, REPLY_TIMEOUT)?;
 
         let is_conclusive = survey.unreached() == 0 && survey.alarm.is_none();
         let workers = survey.replies.into_iter().map(|reply| reply.status);

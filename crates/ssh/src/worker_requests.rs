@@ -21,7 +21,7 @@ impl WorkerRequests {
     pub(crate) fn count_free(&self, report: impl FnOnce(Option<usize>) + Send + 'static) {
         let mut client = self.client();
         let _ = spawn("survey", move || {
-            let survey = client.broadcast(&WorkerRequest::Status, REPLY_TIMEOUT);
+            let survey = client.broadcast(&WorkerRequest::STATUS, REPLY_TIMEOUT);
             report(survey.ok().as_ref().map(free_workers));
         });
     }

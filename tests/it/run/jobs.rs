@@ -15,6 +15,7 @@ fn jobs_are_listed_until_they_are_deleted() {
     let name = user.latest_name();
     let listed = user.worker("jobs").expect(0);
     let listed = listed.says("other work queues cannot be listed");
+    let directory = user.jobs()[0]["directory"].as_str().unwrap().to_owned();
     let row: Vec<_> = listed
         .stdout
         .lines()
@@ -24,7 +25,7 @@ fn jobs_are_listed_until_they_are_deleted() {
         .collect();
     assert_eq!(
         (row[0], row[2..].join(" ")),
-        (&*name, "failed 1 0 1 test {} = a".to_owned())
+        (&*name, format!("failed 1 0 1 0 {directory} test {{}} = a"))
     );
 
     // A queue that reuses the name is not the job.

@@ -26,7 +26,7 @@ $ fixed() { run $2 --output {}.s 'sort -n {} > {out}' ::: $1; }; fixed 'a b c' -
 error: 2 inputs are outdated: for example, another command has made `a.s`; add `--changed run` to run them again, or `--changed skip` to accept what was done
 job …: 1 done, 2 outdated, after …
 [exit 1]
-$ worker jobs | awk 'END { print $3, $6 }'; worker run --resume --job last 2>&1
+$ worker jobs | awk 'NR == 2 { print $3, $6 }'; worker run --resume --job last 2>&1
 outdated 0
 error: job … has 2 outdated inputs…
 [exit 1]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// `states` prints the states of all jobs, the oldest first. `follow` runs the last line that a command prints.
 const FUNCTIONS: &str = r#"
-states() { worker jobs | awk 'NR > 1 { print $3 }' | xargs; }
+states() { worker jobs --log-format json | sed -n 's/.*"state":"\([a-z]*\)".*/\1/p' | xargs; }
 follow() { eval "$("$@" 2>&1 | tail -n 1)" 2>&1; }
 copy() { worker run -j 1 --retries 0 --output {}.bak "${@:2}" cp {} {out} ::: $1 2>&1; }
 "#;

@@ -44,6 +44,11 @@ pub fn render<const N: usize>(
     cells.iter().map(line).collect()
 }
 
+/// Whether `line` takes at most `width` columns of a terminal.
+pub fn fits(line: &str, width: usize) -> bool {
+    measure_text_width(line) <= width
+}
+
 /// Returns the width of each column. Repeatedly narrows the column that is furthest above its minimum, until the table
 /// fits in `limit` or no column can shrink.
 fn widths<const N: usize>(columns: [Column; N], cells: &[[String; N]], limit: usize) -> [usize; N] {

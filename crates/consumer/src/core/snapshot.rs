@@ -119,6 +119,10 @@ impl Worker {
             .filter(|held| self.transfers.is_fetching(held));
         let settling =
             self.tasks.count(SETTLING) + self.tasks.count(&[Stage::Returning, Stage::AckPending]);
+        let retrying = self
+            .tasks
+            .iter(SETTLING)
+            .filter(|held| held.settlement.disposition.runs_again());
         let (done, failed) = self.health.attempts();
 
         WorkerStatus {
@@ -141,6 +145,7 @@ impl Worker {
             prefetched: self.prefetched() as u64,
             running: self.running() as u64,
             settling: settling as u64,
+            retrying: retrying.count() as u64,
             fetching: fetching.count() as u64,
             returning: self.tasks.count(&[Stage::Returning]) as u64,
             tasks,

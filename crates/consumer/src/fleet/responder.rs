@@ -74,7 +74,15 @@ impl Responder {
 
     fn perform(&mut self, message: Outbound) {
         match message {
-            Outbound::Reply { to, reply } => {
+            Outbound::Reply {
+                to,
+                reply,
+                is_optional,
+            } => {
+                if is_optional && self.connection.get(&self.connector).is_err() {
+                    return;
+                }
+
                 let properties = Properties::default().with_correlation_id(to.correlation_id);
                 self.publish("", &to.routing_key, &properties, &reply.encode());
             }

@@ -1,11 +1,13 @@
 //! `worker jobs`: lists the user's jobs, and the broker's other work queues.
 //!
-//! `rows` and `other_queues` gather what the `table` shows, and `notes` follow it. `offline` does without a broker.
+//! `rows` and `other_queues` gather what the `table` shows, and `running` asks the workers for them. `notes` follow the
+//! table. `offline` does without a broker.
 
 mod notes;
 mod offline;
 mod other_queues;
 mod rows;
+mod running;
 mod table;
 
 pub use notes::{note_next_step, note_other_jobs};
@@ -17,16 +19,16 @@ use crate::cleanup::delete::delete_jobs;
 use crate::progress::other_workers::ArgumentCheck;
 use crate::store::Job;
 use notes::{note_old_jobs, note_stopped_jobs};
-use other_queues::{other_queues, queue_names};
+use other_queues::{OtherQueue, other_queues, queue_names};
 use rows::{Row, with_figures};
 use std::ffi::OsStr;
 use std::time::Duration;
+use table::Extent;
 use wq_admin::Consent;
 use wq_admin::management::Address;
 use wq_amqp::connector::Connector;
 use wq_base::output::Report;
 use wq_base::{ExitCode, Fault, Kind};
-use wq_observer::observe::Leftovers;
 use wq_private_broker as private;
 use wq_queue::queues::QueueName;
 
@@ -38,6 +40,13 @@ pub struct ListConfig<'a> {
     pub only: Option<&'a QueueName>,
     pub management: Option<Address>,
     pub deletion: Option<Deletion<'a>>,
+}
+
+impl ListConfig<'_> {
+    /// Whether `--job` or `--delete-older-than` narrows the listing.
+    fn is_selection(&self) -> bool {
+        self.only.is_some() || self.deletion.is_some()
+    }
 }
 
 /// The settings of `--delete-older-than`.
@@ -52,7 +61,7 @@ pub struct Deletion<'a> {
 /// What `worker jobs` has found in the broker.
 struct Listing {
     jobs: Vec<Row>,
-    other_queues: Vec<(QueueName, Leftovers)>,
+    other_queues: Vec<OtherQueue>,
     /// Why the other work queues could not be listed, if so. It is reported after the table.
     queues_fault: Option<Fault>,
 }
@@ -66,7 +75,12 @@ pub fn run(
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {
     let listing = read_listing(config, broker, connector, report)?;
-    table::print(&listing.jobs, &listing.other_queues, report);
+    let extent = if config.is_selection() {
+        Extent::Whole
+    } else {
+        Extent::Brief
+    };
+    table::print(&listing.jobs, &listing.other_queues, extent, report);
     report.result()?;
 
     if let Some(Deletion {
@@ -112,15 +126,13 @@ fn read_listing(
     connector: &Connector,
     report: &Report,
 ) -> Result<Listing, Fault> {
-    let lists_other_queues = config.only.is_none() && config.deletion.is_none();
-
     with_connection(connector, report, |connection| {
         // List the queues while `connection` is open. The listing takes seconds, and without a connection the user's
         // private local broker might stop itself as idle in that time.
-        let listed_names = if lists_other_queues {
-            queue_names(broker, config.management.as_ref(), connector, report)
-        } else {
+        let listed_names = if config.is_selection() {
             Ok(Vec::new())
+        } else {
+            queue_names(broker, config.management.as_ref(), connector, report)
         };
 
         let selected = selected_jobs(config, broker);
@@ -131,7 +143,7 @@ fn read_listing(
             Err(fault) => (Vec::new(), Some(fault)),
         };
         Ok(Listing {
-            other_queues: other_queues(names.iter(), &jobs, connection)?,
+            other_queues: other_queues(names.iter(), &jobs, connector, connection)?,
             jobs,
             queues_fault,
         })

@@ -1,7 +1,7 @@
 //! Lists the jobs from their files on disk alone, for when the user's private local broker cannot start.
 
-use super::rows::Row;
-use super::table::print;
+use super::rows::{Row, running_before_asking};
+use super::table::{Extent, print};
 use crate::broker::store_of;
 use crate::progress::figures::{Figures, Progress};
 use crate::store::Job;
@@ -17,7 +17,12 @@ pub fn print_from_ledgers(only: Option<&QueueName>, url: Option<&str>, report: &
     jobs.retain(|job| only.is_none_or(|name| job.name == *name));
 
     let rows: Vec<Row> = jobs.into_iter().rev().filter_map(row).collect();
-    print(&rows, &[], report);
+    let extent = if only.is_some() {
+        Extent::Whole
+    } else {
+        Extent::Brief
+    };
+    print(&rows, &[], extent, report);
     if !rows.is_empty() {
         report.note("the broker does not start, so this table is from the jobs' lists of finished inputs, and failed \
             inputs count as LEFT");
@@ -35,6 +40,7 @@ fn row(job: Job) -> Option<Row> {
     Some(Row {
         figures: Figures::new(&job.record, totals, Leftovers::default(), progress),
         has_queue: false,
+        running: running_before_asking(progress, Leftovers::default()),
         job,
     })
 }

@@ -1,6 +1,7 @@
 //! Finds the broker's work queues that belong to no job.
 
 use super::rows::Row;
+use super::running::Delivered;
 use crate::broker::Broker;
 use std::collections::BTreeSet;
 use wq_admin::management::{Address, Management};
@@ -10,7 +11,21 @@ use wq_base::output::{Report, Verbosity};
 use wq_base::{Fault, Kind, interruptible};
 use wq_observer::observe::Leftovers;
 use wq_private_broker as private;
-use wq_queue::queues::{Auxiliary, QueueName};
+use wq_queue::queues::{Auxiliary, QueueName, inspect_briefly};
+
+/// A work queue that belongs to no job.
+pub(super) struct OtherQueue {
+    pub name: QueueName,
+    pub leftovers: Leftovers,
+    pub delivered: Delivered,
+}
+
+impl OtherQueue {
+    /// Returns the number of tasks that are waiting, running or delayed.
+    pub(super) fn left(&self) -> u64 {
+        self.leftovers.tasks + self.delivered.total()
+    }
+}
 
 pub(super) fn queue_names(
     broker: &Broker,
@@ -39,8 +54,9 @@ pub(super) fn queue_names(
 pub(super) fn other_queues<'a>(
     names: impl Iterator<Item = &'a String>,
     jobs: &[Row],
+    connector: &Connector,
     connection: &mut Connection,
-) -> Result<Vec<(QueueName, Leftovers)>, Fault> {
+) -> Result<Vec<OtherQueue>, Fault> {
     let names: BTreeSet<&str> = names.map(String::as_str).collect();
     let own: BTreeSet<&str> = jobs.iter().map(|row| row.job.name.as_str()).collect();
     let is_auxiliary = |name| Auxiliary::possible_owners(name).any(|owner| names.contains(owner));
@@ -48,11 +64,39 @@ pub(super) fn other_queues<'a>(
 
     let mut queues = Vec::new();
     for name in others.filter_map(|name| name.parse::<QueueName>().ok()) {
-        match Leftovers::count(connection, &name) {
-            Ok(leftovers) => queues.extend(leftovers.map(|leftovers| (name, leftovers))),
+        match count(name, connector, connection) {
+            Ok(queue) => queues.extend(queue),
             Err(fault) if !connection.is_alive() => return Err(fault),
             Err(_) => {}
         }
     }
     Ok(queues)
+}
+
+/// Returns the counts of the queue `name`, or `None` if it is gone.
+fn count(
+    name: QueueName,
+    connector: &Connector,
+    connection: &mut Connection,
+) -> Result<Option<OtherQueue>, Fault> {
+    let Some(leftovers) = Leftovers::count(connection, &name)? else {
+        return Ok(None);
+    };
+
+    // A paused or stopping worker runs tasks without consuming, and an application's consumer never replies.
+    let roster = inspect_briefly(connection, &Auxiliary::Roster.name(&name));
+    let has_workers = matches!(roster, Ok(Some(roster)) if roster.consumers > 0);
+    let delivered = if has_workers {
+        Delivered::ask(&name, connector)
+    } else if leftovers.consumers > 0 {
+        Delivered::UNKNOWN
+    } else {
+        Delivered::NONE
+    };
+
+    Ok(Some(OtherQueue {
+        name,
+        leftovers,
+        delivered,
+    }))
 }

@@ -1,5 +1,6 @@
 //! Works out the figures of the listed jobs, from their ledgers and their queues.
 
+use super::running::Delivered;
 use crate::broker::admin_config;
 use crate::cleanup::prune::is_pruned;
 use crate::progress::figures::{Figures, Progress};
@@ -9,12 +10,14 @@ use wq_amqp::Connection;
 use wq_amqp::connector::Connector;
 use wq_base::Fault;
 use wq_base::output::Report;
-use wq_observer::observe::Leftovers;
+use wq_observer::observe::{Count, Leftovers};
 
 pub(super) struct Row {
     pub job: Job,
     pub figures: Figures,
     pub has_queue: bool,
+    /// The number of running tasks. It is unknown until the job's workers, if it has any, were asked.
+    pub running: Count,
 }
 
 /// Returns a row for each of the `recorded` jobs that still exists, the oldest first.
@@ -30,6 +33,12 @@ pub(super) fn with_figures(
             Ok(row) => jobs.extend(row),
             Err(_) if connection.is_alive() && is_pruned(&job) => {}
             Err(fault) => return Err(fault),
+        }
+    }
+
+    for row in &mut jobs {
+        if row.running.exact().is_none() {
+            row.running = Delivered::ask(&row.job.name, connector).running;
         }
     }
     Ok(jobs)
@@ -67,7 +76,17 @@ pub(super) fn row_of(
         job: job.clone(),
         figures: Figures::new(&job.record, ledger.totals(), leftovers, progress),
         has_queue: true,
+        running: running_before_asking(progress, leftovers),
     }))
+}
+
+/// Returns what is known about a job's running tasks without a request to its workers.
+pub(super) fn running_before_asking(progress: Progress, leftovers: Leftovers) -> Count {
+    if progress == Progress::Running || leftovers.consumers > 0 {
+        Count::AtLeast(0)
+    } else {
+        Count::Exactly(0)
+    }
 }
 
 /// Returns the row of a job whose queue is gone. If the job has ended and its outcomes are not kept for `--resume`,
@@ -89,6 +108,7 @@ fn row_without_queue(job: &Job, is_running: bool, report: &Report) -> Result<Opt
         job: job.clone(),
         figures: Figures::new(&job.record, totals, Leftovers::default(), progress),
         has_queue: false,
+        running: running_before_asking(progress, Leftovers::default()),
     };
 
     // Another process may have deleted the job meanwhile.

@@ -61,6 +61,7 @@ pub struct Observer {
     /// When the job's history was last checked for senders, and which senders were still sending then.
     active_senders: Option<(Instant, Vec<String>)>,
     lost_sender: Option<String>,
+    status_request: WorkerRequest,
 }
 
 /// The steps of an observation that use the client's connection: looking for senders, and asking the workers.
@@ -69,6 +70,7 @@ struct ClientSteps<'a> {
     work: &'a QueueName,
     reads_senders: bool,
     workers: Workers,
+    status_request: &'a WorkerRequest,
     is_concurrent: bool,
 }
 
@@ -95,9 +97,7 @@ impl ClientSteps<'_> {
             None => None,
         };
         let mut survey_workers = || match self.workers {
-            Workers::Surveyed(timeout) => {
-                Some(self.client.broadcast(&WorkerRequest::Status, timeout))
-            }
+            Workers::Surveyed(timeout) => Some(self.client.broadcast(self.status_request, timeout)),
             Workers::Omitted => None,
         };
 
@@ -128,7 +128,13 @@ impl Observer {
             may_read_history: true,
             active_senders: None,
             lost_sender: None,
+            status_request: WorkerRequest::STATUS,
         }
+    }
+
+    /// Lets the workers leave out their replies at the broker's limit on connections.
+    pub fn make_replies_optional(&mut self) {
+        self.status_request = WorkerRequest::Status { is_optional: true };
     }
 
     /// Makes the search for delay queues thorough enough for deciding that a job is finished, at the cost of speed.
@@ -213,6 +219,7 @@ impl Observer {
             work: &self.work,
             reads_senders: plan.reads_senders && self.may_read_history,
             workers: plan.workers,
+            status_request: &self.status_request,
             is_concurrent,
         };
 

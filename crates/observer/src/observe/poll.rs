@@ -32,6 +32,11 @@ impl<'a> Poller<'a> {
         self.connection.current()
     }
 
+    /// Closes the connection. The next poll opens another.
+    pub fn disconnect(&mut self) {
+        self.connection = OptionalConnection::default();
+    }
+
     /// Returns what has happened to the connection since the last call.
     pub(crate) fn take_disruption(&mut self) -> Disruption {
         std::mem::take(&mut self.disruption)

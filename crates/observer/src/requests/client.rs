@@ -100,6 +100,11 @@ impl Client {
         Ok(connection)
     }
 
+    /// Closes the client's connection. The next request opens another.
+    pub fn disconnect(&mut self) {
+        self.connection = OptionalConnection::default();
+    }
+
     /// Sends `request` to all workers, and expects no reply.
     pub fn notify(&mut self, request: &WorkerRequest) -> Result<(), Fault> {
         let exchange = Auxiliary::ControlExchange.name(&self.queue);

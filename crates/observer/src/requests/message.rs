@@ -31,7 +31,12 @@ const MAX_NUMBER: u64 = 1 << 44;
 #[serde(tag = "request", rename_all = "kebab-case")]
 pub enum WorkerRequest {
     /// Asks each worker only to reply with its status.
-    Status,
+    Status {
+        /// Whether the request only serves a display. At the broker's limit on connections, a worker then leaves out its
+        /// reply instead of making room for it.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_optional: bool,
+    },
     /// Asks each worker to read the stream of pauses and cancellations up to the record with this
     /// ID, and then to reply.
     Refresh { record: String },
@@ -71,6 +76,8 @@ pub enum WorkerRequest {
 }
 
 impl WorkerRequest {
+    pub const STATUS: Self = Self::Status { is_optional: false };
+
     pub fn encode(&self) -> Vec<u8> {
         encode(self)
     }
@@ -195,6 +202,7 @@ impl Reply {
             &mut status.prefetched,
             &mut status.running,
             &mut status.settling,
+            &mut status.retrying,
             &mut status.fetching,
             &mut status.returning,
         ] {

@@ -63,6 +63,8 @@ pub struct WorkerStatus {
     pub running: u64,
     /// The number of tasks that are finished or being requeued, but not acknowledged yet.
     pub settling: u64,
+    /// How many of the `settling` tasks will run again. They are in no queue until the broker has confirmed their copy.
+    pub retrying: u64,
     /// Under `--transfer`, how many of the `prefetched` tasks wait for their files.
     pub fetching: u64,
     /// Under `--transfer`, how many of the `settling` tasks wait for the return of their outputs.

@@ -211,7 +211,7 @@ impl Waiter {
             Question::Observe(plan) => {
                 match plan.workers {
                     Workers::Surveyed(timeout) => {
-                        let request = requests::WorkerRequest::Status;
+                        let request = requests::WorkerRequest::STATUS;
                         self.surveying.start(world, request, Some(timeout));
                     }
                     Workers::Omitted => self.draw_false_zeros(world),

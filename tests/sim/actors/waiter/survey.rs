@@ -49,7 +49,7 @@ impl Surveying {
             is_one_enough: false,
             consumers: 0,
             listeners: 0,
-            request: WorkerRequest::Status,
+            request: WorkerRequest::STATUS,
             replied: Vec::new(),
             survey: None,
         }
@@ -72,7 +72,7 @@ impl Surveying {
         // The client first counts the consumers or, for an announcement, polls for the stream.
         let until = world.now + world.round_trip(self.port.actor);
         self.timeout = timeout;
-        self.is_one_enough = request != WorkerRequest::Status;
+        self.is_one_enough = request != WorkerRequest::STATUS;
         self.survey = Some(Survey::default());
         self.request = request;
         self.state = State::Preparing { until };

@@ -102,7 +102,7 @@ impl WorkerActor {
 
     /// A request to read a record has the record's index as its correlation ID.
     fn check_confirmation(&mut self, world: &mut World, audit: &mut Audit, command: &Command) {
-        let Command::Send(Outbound::Reply { to, reply }) = command else {
+        let Command::Send(Outbound::Reply { to, reply, .. }) = command else {
             return;
         };
         if let (Ok(index), true) = (to.correlation_id.parse::<usize>(), reply.applied) {

@@ -68,7 +68,7 @@ impl Threads {
                 world.notify_control(4 * CONTROL_LATENCY, self.port, ControlEvent::Read);
             }
             Command::StopFollowing => self.follower = None,
-            Command::Send(Outbound::Reply { to, reply }) => {
+            Command::Send(Outbound::Reply { to, reply, .. }) => {
                 let transit = self.send_reply(world);
                 let control = &mut world.control;
                 let is_lost = control.random.chance(control.lost_reply_percent);

@@ -48,6 +48,10 @@ impl Disposition {
         }
     }
 
+    pub(super) fn runs_again(self) -> bool {
+        self.result_label().is_none()
+    }
+
     /// Whether this disposition ends the task's current attempt. If not, a copy of the task is published with the same
     /// attempt number.
     pub(super) fn ends_attempt(self) -> bool {

@@ -156,6 +156,8 @@ pub enum Outbound {
     Reply {
         to: ReplyAddress,
         reply: Box<Reply>,
+        /// Whether to drop the reply if no connection can be opened for it.
+        is_optional: bool,
     },
     /// Send a request to all workers, expecting no reply.
     Broadcast(WorkerRequest),
@@ -181,6 +183,8 @@ pub(super) enum Outcome {
     Applied,
     /// The worker replies to the request only if it holds tasks.
     IfBusy,
+    /// The worker replies only if the broker grants it a connection for that.
+    IfRoom,
     /// The worker has read the cancellation that the request waits for. `at` is the cancellation's timestamp.
     Read {
         at: u64,

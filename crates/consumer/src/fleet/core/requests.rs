@@ -12,7 +12,12 @@ impl Fleet {
     /// Applies a control request. If the request has a reply, the reply goes to `reply_to`.
     pub(super) fn on_request(&mut self, request: WorkerRequest, reply_to: Option<ReplyAddress>) {
         match request {
-            WorkerRequest::Status => self.reply_if_asked(reply_to, Outcome::Applied),
+            WorkerRequest::Status { is_optional: false } => {
+                self.reply_if_asked(reply_to, Outcome::Applied);
+            }
+            WorkerRequest::Status { is_optional: true } => {
+                self.reply_if_asked(reply_to, Outcome::IfRoom);
+            }
             WorkerRequest::Refresh { record } => self.on_refresh_request(record, reply_to),
             WorkerRequest::Watch {
                 watcher,
@@ -149,7 +154,11 @@ impl Fleet {
             terminated,
         });
 
-        self.send(Outbound::Reply { to, reply });
+        self.send(Outbound::Reply {
+            to,
+            reply,
+            is_optional: outcome == Outcome::IfRoom,
+        });
         if self.scarcity.contains(Limit::Connections) {
             self.send(Outbound::Disconnect);
         }

@@ -271,7 +271,7 @@ fn a_lasting_failure_is_reported_in_replies_until_the_stream_is_read() {
     let mut script = Script::reading(settings());
     script.refresh();
     assert_eq!(script.stream(unreadable(Kind::Queue)), ["Warn"]);
-    assert_eq!(script.request(WorkerRequest::Status), ["Applied no"]);
+    assert_eq!(script.request(WorkerRequest::STATUS), ["Applied no"]);
     assert_eq!(
         script.refresh()[..2],
         ["StopFollowing", "Follow(Dedicated)"]
@@ -279,7 +279,7 @@ fn a_lasting_failure_is_reported_in_replies_until_the_stream_is_read() {
     assert_eq!(script.stream(unreadable(Kind::Queue)), ["Ignored no"; 2]);
 
     assert_eq!(script.wait(60), ["Warn", "EndHold(Stream)"]);
-    assert_eq!(script.request(WorkerRequest::Status), ["Applied no"]);
+    assert_eq!(script.request(WorkerRequest::STATUS), ["Applied no"]);
     script.refresh();
     script.record(pause());
     assert_eq!(

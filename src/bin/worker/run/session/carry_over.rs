@@ -94,7 +94,7 @@ pub fn cancel(ids: Vec<String>, job: &Job, connector: &Connector, report: &Repor
 fn survey(config: &admin::Config) -> Result<Survey, Fault> {
     let connector = config.connector.without_retries();
     Client::new(connector, config.queue.name.clone())
-        .broadcast(&WorkerRequest::Status, REPLY_TIMEOUT)
+        .broadcast(&WorkerRequest::STATUS, REPLY_TIMEOUT)
 }
 
 fn batch_of(id: &str) -> &str {

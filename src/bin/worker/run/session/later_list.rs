@@ -435,7 +435,7 @@ pub(super) fn await_hosts(config: &admin::Config, report: &Report) -> Result<boo
 /// Whether every worker replies that it was not started by `worker run`. Such workers do not exit when a run is killed,
 /// so it is pointless to wait for them.
 fn has_only_independent_workers(client: &mut Client) -> bool {
-    let survey = client.broadcast(&requests::WorkerRequest::Status, REPLY_TIMEOUT);
+    let survey = client.broadcast(&requests::WorkerRequest::STATUS, REPLY_TIMEOUT);
     survey.is_ok_and(|survey| {
         let is_complete = survey.unreached() == 0 && !survey.is_uncounted;
         is_complete

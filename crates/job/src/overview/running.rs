@@ -1,0 +1,48 @@
+//! Asks the workers of a queue which tasks they hold, because the broker does not count those.
+
+use std::time::Duration;
+use wq_amqp::connector::Connector;
+use wq_observer::observe::{Count, Snapshot};
+use wq_observer::requests::{Client, WorkerRequest};
+use wq_queue::queues::QueueName;
+
+/// How long to wait for a consumer that is not known to be a worker.
+const REPLY_TIMEOUT: Duration = Duration::from_millis(600);
+
+/// The tasks that the broker has delivered to workers.
+#[derive(Clone, Copy)]
+pub(super) struct Delivered {
+    pub running: Count,
+    /// The number of tasks that wait in a worker, for a slot or for their retry.
+    pub waiting: u64,
+}
+
+impl Delivered {
+    pub(super) const NONE: Self = Self {
+        running: Count::Exactly(0),
+        waiting: 0,
+    };
+
+    pub(super) const UNKNOWN: Self = Self {
+        running: Count::AtLeast(0),
+        waiting: 0,
+    };
+
+    /// Asks the workers of `queue`. If a worker does not reply, the number of running tasks is a lower bound.
+    pub(super) fn ask(queue: &QueueName, connector: &Connector) -> Self {
+        let mut client = Client::new(connector.without_retries(), queue.clone());
+        client.hurry();
+        let survey = client.broadcast(&WorkerRequest::STATUS, REPLY_TIMEOUT);
+
+        let mut snapshot = Snapshot::default();
+        snapshot.add_survey(survey, queue);
+        Self {
+            running: snapshot.running(),
+            waiting: snapshot.total(|worker| worker.prefetched + worker.retrying),
+        }
+    }
+
+    pub(super) fn total(self) -> u64 {
+        self.running.minimum() + self.waiting
+    }
+}
