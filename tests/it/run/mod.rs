@@ -12,6 +12,12 @@ mod outdated;
 /// Random calls, edits and decisions, against a model.
 mod outdated_model;
 
+/// The table of `worker jobs`.
+mod overview;
+
+/// The progress bar, and the line of progress in a log.
+mod progress;
+
 /// `--joblog`.
 mod joblog;
 

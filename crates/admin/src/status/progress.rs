@@ -13,10 +13,11 @@ use console::measure_text_width;
 use std::fmt::Write as _;
 use std::thread;
 use std::time::{Duration, Instant};
+use wq_amqp::OptionalConnection;
 use wq_amqp::connector::RetryFor;
 use wq_base::output::progress::JobBar;
 use wq_base::output::{Report, Verbosity, without_end, without_middle};
-use wq_base::{InterruptHandle, interrupt_handle, spawn};
+use wq_base::{InterruptHandle, Limit, interrupt_handle, spawn};
 use wq_queue::task::line;
 
 /// The delay before the progress bar is first drawn. Earlier figures would be meaningless, because
@@ -26,6 +27,9 @@ const FIRST_DELAY: Duration = Duration::from_millis(500);
 /// After this time without a finished attempt, the display names the oldest running task, so that the user sees what
 /// the job is waiting for.
 const QUIET_TIME: Duration = Duration::from_secs(10);
+
+/// How long the display leaves its connections to the job, once the broker's limit on connections is reached.
+const RELEASE_TIME: Duration = Duration::from_secs(20);
 
 const BAR_WIDTH: usize = 20;
 const NOTE_WIDTH: usize = 200;
@@ -110,16 +114,29 @@ fn show_until_interrupted(config: &Config, output: &Output, poll_report: &Report
     let mut clock = Clock::start();
     thread::sleep(FIRST_DELAY);
 
-    let mut tracker = Tracker::new(config);
+    let mut tracker = Tracker::for_progress(config);
     let _ = Refresh::Watch.repeat(config, || {
         // Errors are ignored, because the first worker may not have created the queue yet.
-        if let Ok(snapshot) = tracker.poll(poll_report) {
-            let view = tracker.view(&snapshot);
-            clock.update(&view);
-            output.show(&view, &mut clock);
+        let Ok(snapshot) = tracker.poll(poll_report) else {
+            return Ok(());
+        };
+        let view = tracker.view(&snapshot);
+        clock.update(&view);
+        output.show(&view, &mut clock);
+
+        // A worker that cannot reply may lack a connection for its retries too.
+        if !snapshot.is_complete() && is_at_connection_limit(config) {
+            tracker.disconnect();
+            config.sleep_until(Instant::now() + RELEASE_TIME)?;
         }
         Ok(())
     });
+}
+
+fn is_at_connection_limit(config: &Config) -> bool {
+    let connected = config.connector.without_retries().connect();
+    let connection = connected.map(OptionalConnection::new);
+    connection.is_err_and(|fault| fault.limit() == Some(Limit::Connections))
 }
 
 /// Records when the display started, when it last saw an attempt end, and when it last printed a note.

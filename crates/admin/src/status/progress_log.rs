@@ -43,7 +43,7 @@ impl ProgressLog {
 
 fn print_until_interrupted(config: &Config, poll_report: &Report) {
     let started = Instant::now();
-    let mut tracker = Tracker::new(config);
+    let mut tracker = Tracker::for_progress(config);
 
     let mut due = started + INTERVAL;
     while config.sleep_until(due).is_ok() {
@@ -54,6 +54,9 @@ fn print_until_interrupted(config: &Config, poll_report: &Report) {
             Ok(snapshot) => describe(&tracker.view(&snapshot), &so_far),
             Err(fault) => format!("{so_far}; cannot count the inputs: {fault}"),
         };
+        // Under a limit on connections, the job may need those of the tracker before the next line is due.
+        tracker.disconnect();
+
         if !is_interrupted(config.interrupt()) {
             let line = format!("job {}: {text}", config.queue.name);
             log_line::print(&escape(line.as_bytes()));
@@ -75,7 +78,7 @@ fn describe(view: &View, so_far: &str) -> String {
 
 fn counts(view: &View) -> Vec<String> {
     let snapshot = view.snapshot;
-    let left = snapshot
+    let left = view
         .remaining()
         .saturating_sub(snapshot.running().minimum());
     let retries = match view.awaiting_retry() {

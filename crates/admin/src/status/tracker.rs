@@ -38,6 +38,13 @@ impl<'a> Tracker<'a> {
         }
     }
 
+    /// Creates a tracker for a job's own display of its progress, which must not disturb the workers.
+    pub(crate) fn for_progress(config: &'a Config) -> Self {
+        let mut tracker = Self::new(config);
+        tracker.observer.make_replies_optional();
+        tracker
+    }
+
     /// Takes a snapshot of the queue and its workers, reconnecting if necessary. Also reads the new history records,
     /// and remembers them and the workers for [`Self::view`].
     pub(crate) fn poll(&mut self, report: &Report) -> Result<Snapshot, Fault> {
@@ -58,6 +65,12 @@ impl<'a> Tracker<'a> {
 
         self.seen.update(&snapshot, Instant::now());
         Ok(snapshot)
+    }
+
+    /// Closes the connections to the broker. The next poll opens them again.
+    pub(crate) fn disconnect(&mut self) {
+        self.poller.disconnect();
+        self.observer.client().disconnect();
     }
 
     /// Combines the latest `snapshot` with the facts that were remembered from earlier snapshots.

@@ -57,10 +57,7 @@ impl View<'_> {
         }
 
         let done = u128::from(done.minimum());
-        let remaining = self
-            .snapshot
-            .remaining()
-            .saturating_add(self.snapshot.silent);
+        let remaining = self.remaining().saturating_add(self.snapshot.silent);
         (done * 100)
             .checked_div(done + u128::from(remaining))?
             .try_into()
@@ -77,8 +74,14 @@ impl View<'_> {
 
         // The history's number is capped by the tasks that really remain, because it still counts purged tasks.
         let running = self.snapshot.running().minimum();
-        let pending = self.snapshot.remaining().saturating_sub(running);
+        let pending = self.remaining().saturating_sub(running);
         recorded.min(pending).max(self.snapshot.delayed().minimum())
+    }
+
+    /// Returns the number of tasks that are waiting, running or delayed, or that a worker is sending to their retry.
+    pub(crate) fn remaining(&self) -> u64 {
+        let retrying = self.snapshot.total(|worker| worker.retrying);
+        self.snapshot.remaining().saturating_add(retrying)
     }
 
     /// Returns the running tasks of all workers, oldest first.
