@@ -4,7 +4,7 @@ use super::destination;
 use super::record::Record;
 use super::record::transition::Transition;
 use super::store::{Job, Store, file_name};
-use super::whole_line::whole_line;
+use super::whole_line::{explain_placeholders, whole_line, with_comment};
 use wq_admin as admin;
 use wq_amqp::connector::Connector;
 use wq_amqp::{Connection, Route};
@@ -52,10 +52,21 @@ impl Broker {
     /// Returns a `worker run --resume` command line that repeats the command and the input list of `job`. Returns
     /// `None` if the job has not stored the hashes of its inputs, which are needed to match the list against the job.
     pub fn whole_line(&self, job: &Job) -> Option<String> {
-        self.whole_line_with(job, &destination::latest_redirection(job))
+        let line = self.whole_line_with(job, &destination::latest_redirection(job))?;
+        Some(self.with_comment(line, job))
     }
 
-    /// Like [`Self::whole_line`], but the line ends in `redirection`.
+    /// Returns `line`, which continues `job`, with a shell comment that explains its placeholders.
+    pub fn with_comment(&self, line: String, job: &Job) -> String {
+        with_comment(line, job, &self.access_options)
+    }
+
+    /// Says what the user must type in place of each placeholder of `line`, which continues `job`.
+    pub(crate) fn explain_placeholders(&self, line: &str, job: &Job) -> Vec<String> {
+        explain_placeholders(line, job, &self.access_options)
+    }
+
+    /// Like [`Self::whole_line`], but the line ends in `redirection`, and has no comment.
     pub fn whole_line_with(&self, job: &Job, redirection: &str) -> Option<String> {
         whole_line(job, &self.access_options, redirection)
     }

@@ -3,7 +3,6 @@
 use super::broker::{Broker, admin_config, with_connection};
 use super::destination::instead_of_log;
 use super::progress::figures::{Figures, INCOMPLETE, JobStatus, Progress};
-use super::shown_command::PLACEHOLDER;
 use super::store::Job;
 use std::path::PathBuf;
 use wq_admin as admin;
@@ -122,19 +121,7 @@ pub fn order_caveat(job: &Job, has_failed_inputs: bool) -> Option<String> {
 /// Returns the command `line` that continues `job`, and what the user must know to follow it.
 pub fn with_caveats(line: &str, job: &Job, broker: &Broker) -> Vec<String> {
     let mut lines = vec![format!("  {line}")];
-
-    let mut placeholders = ["<INPUTS>", "<LIST>"].into_iter();
-    if let Some(placeholder) = placeholders.find(|placeholder| line.contains(placeholder)) {
-        lines.push(format!(
-            "replace {placeholder} with the job's whole list, which the job does not keep"
-        ));
-    }
-
-    if line.contains(PLACEHOLDER) {
-        lines.push(format!(
-            "replace {PLACEHOLDER} with the job's command, which `worker jobs` shows, or type the same line again with --resume"
-        ));
-    }
+    lines.extend(broker.explain_placeholders(line, job));
 
     // The user may have corrected the failed inputs in the list, which the short line does not read.
     if let Some((file, whole)) = changed_list(job, broker).filter(|(_, whole)| whole != line) {
@@ -142,7 +129,7 @@ pub fn with_caveats(line: &str, job: &Job, broker: &Broker) -> Vec<String> {
             "{} has changed; to continue with the new list instead:",
             file.display()
         ));
-        lines.push(format!("  {whole}"));
+        lines.push(format!("  {}", broker.with_comment(whole, job)));
     }
     lines
 }

@@ -1,7 +1,7 @@
 //! Rebuilds the command line that continues a job with its whole input list.
 
 use super::record::word::display;
-use super::shown_command::or_placeholder;
+use super::shown_command::{PLACEHOLDER, or_placeholder};
 use super::store::Job;
 use wq_base::working_directory;
 use wq_options::name::Name;
@@ -44,4 +44,34 @@ pub(crate) fn whole_line(job: &Job, access_options: &str, redirection: &str) -> 
     }
     let directory = display(&[record.list_directory().as_path().into()]);
     Some(format!("(cd {directory} && {line}){redirection}"))
+}
+
+/// Says what the user must type in place of each placeholder of `line`, which continues `job`.
+pub(crate) fn explain_placeholders(line: &str, job: &Job, access_options: &str) -> Vec<String> {
+    let mut sentences = Vec::new();
+
+    let mut lists = ["<INPUTS>", "<LIST>"].into_iter();
+    if let Some(list) = lists.find(|placeholder| line.contains(placeholder)) {
+        sentences.push(format!(
+            "replace {list} with the job's whole list, which the job does not keep"
+        ));
+    }
+
+    if line.contains(PLACEHOLDER) {
+        let selection = job.name.as_option("--job");
+        sentences.push(format!(
+            "replace {PLACEHOLDER} with the job's command, which `worker jobs {selection}{access_options}` shows"
+        ));
+    }
+    sentences
+}
+
+/// Returns `line`, which continues `job`, with a shell comment that explains its placeholders.
+pub(crate) fn with_comment(line: String, job: &Job, access_options: &str) -> String {
+    let sentences = explain_placeholders(&line, job, access_options);
+    if sentences.is_empty() {
+        line
+    } else {
+        format!("{line}  # {}", sentences.join("; "))
+    }
 }

@@ -1,7 +1,7 @@
 //! A key in a command stays out of stderr, unless stderr is a terminal, and out of all that is stored with a task.
 
 use super::User;
-use crate::env::Terminal;
+use crate::env::{self, Terminal};
 
 /// Each line passes a message that is about the job's command. `call` fails for an input that starts with `bad`.
 const CALLS: &str = r#"
@@ -266,4 +266,31 @@ fn a_variable_in_a_shell_line_is_stored_nowhere() {
     )
     .expect(1);
     assert_eq!(std::fs::read(user.path("a.out")).unwrap(), b"7\n");
+}
+
+#[test]
+fn each_placeholder_in_a_log_leads_to_the_whole_command() {
+    let user = User::new();
+    let name = env::unique("advice");
+    let command = format!("test {{}} = a -o {} = END", "long".repeat(30));
+    user.write("list", "a\nb\n");
+    user.worker(&format!("run -q {name} --retries 0 -f list {command}"))
+        .expect(1);
+    let advised = format!("worker jobs --job {name}");
+
+    user.write("list", "a\nc\n");
+    let edited = user.worker(&format!("run --resume {name}")).stderr;
+    let status = user.worker(&format!("status --job {name}")).stderr;
+    for log in [edited, status] {
+        let lines: Vec<&str> = log
+            .lines()
+            .filter(|line| line.contains("<COMMAND>"))
+            .collect();
+        assert!(!lines.is_empty(), "{log}");
+        assert!(lines.iter().all(|line| line.contains(&advised)), "{log}");
+    }
+
+    let jobs = user.command(&format!("jobs --job {name}"));
+    let (_, screen) = Terminal::run(&jobs, 80, 24).ended();
+    assert!(screen.replace('\n', "").contains("END"), "{screen}");
 }

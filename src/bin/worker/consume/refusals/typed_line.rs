@@ -114,7 +114,11 @@ impl TypedLine {
         };
 
         let words = self.options.iter().chain(&command).chain(&self.lists);
-        Some(words.fold("worker".to_owned(), |line, word| line + " " + word))
+        let line = words.fold("worker".to_owned(), |line, word| line + " " + word);
+        if command.as_deref() == Some(PLACEHOLDER) {
+            return Some(format!("{line}  # replace {PLACEHOLDER} with your command"));
+        }
+        Some(line)
     }
 
     /// Returns the usage error `text`, followed by this corrected line. `text` must describe the correction itself,

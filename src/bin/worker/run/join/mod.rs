@@ -106,6 +106,7 @@ pub fn join(
 
 fn not_running_fault(job: &Job, broker: &Broker) -> Fault {
     let line = broker.next_line(job, job.record.sent.is_none());
+    let line = broker.with_comment(line, job);
     let text = format!("job {} is not running; to resume it:", job.name);
     Fault::new(Kind::NotAccepted, text).with_commands(vec![line])
 }
@@ -167,7 +168,7 @@ fn work_in_rounds(
     report: &mut Report,
 ) -> anyhow::Result<JobEnd> {
     loop {
-        let resume_line = broker.next_line(&job, true);
+        let resume_line = broker.with_comment(broker.next_line(&job, true), &job);
         let sink = PrintingSink::new(&job, &options.run, resume_line, results, report)?;
         match consume::run_job(&options.worker, &sink, report)? {
             JobEnd::Finished => drop(sink),

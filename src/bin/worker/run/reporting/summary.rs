@@ -331,7 +331,10 @@ impl Summary<'_> {
     /// `head`, has usually closed it on purpose.
     pub fn print_for_closed_pipe(&self, report: &Report) {
         let text = match self.resume_line() {
-            Some(line) => format!("stdout was closed; to continue: {line}"),
+            Some(line) => format!(
+                "stdout was closed; to continue: {}",
+                self.broker.with_comment(line, self.job)
+            ),
             None => format!(
                 "stdout was closed before job {} had its whole list",
                 self.job.name

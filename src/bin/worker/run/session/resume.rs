@@ -278,6 +278,7 @@ fn announce(job: &Job, work: &Work, report: &Report) {
 
 fn warn_about_changed_list(job: &Job, broker: &Broker, report: &Report) {
     if let Some((file, line)) = changed_list(job, broker) {
+        let line = broker.with_comment(line, job);
         report.warn_always(&format!(
             "{} has changed, but job {} keeps its earlier list; to use the new list: {line}",
             file.display(),
