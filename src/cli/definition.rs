@@ -15,6 +15,9 @@ pub trait CommandLine: Parser {
     /// on one screen.
     const COMMON_OPTIONS: &str;
 
+    /// The subcommands that only `--help` lists.
+    const RARE_SUBCOMMANDS: &[&str] = &[];
+
     /// A few example command lines, indented, with which the short help ends, so that they stay on a small screen.
     const FIRST_EXAMPLES: &str;
 
@@ -94,7 +97,11 @@ pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Comman
 
     let command = with_help_texts::<P>(P::describe(command::<P>()))
         .mut_args(adjust_heading)
-        .mut_args(hide_in_short_help_unless_common::<P>);
+        .mut_args(hide_in_short_help_unless_common::<P>)
+        .mut_subcommands(|subcommand| {
+            let is_rare = P::RARE_SUBCOMMANDS.contains(&subcommand.get_name());
+            subcommand.hide(is_rare && !is_long_help)
+        });
     with_shared_options_in_subcommands::<P>(command, adjust_heading)
 }
 

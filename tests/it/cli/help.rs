@@ -79,7 +79,7 @@ fn examples_are_valid_command_lines() {
 fn help_fits_a_screen() {
     for name in COMMANDS {
         let short = output(name, &["-h"]);
-        assert!(short.lines().count() <= 52, "{short}");
+        assert!(short.lines().count() <= 41, "{short}");
         assert!(short.contains("--queue <NAME>"), "{short}");
         let (_, ending) = short.split_once("\nExamples:\n").expect(&short);
         let is_example = |line: &str| line.starts_with(&format!("  {name} ")) && line.len() <= 80;
@@ -99,9 +99,8 @@ fn help_fits_a_screen() {
 #[test]
 fn short_help_has_what_a_first_job_needs() {
     for (name, words) in [
-        ("worker", "--retries --rate --colsep --log-dir {.} {/} {//}"),
+        ("worker", "--retries --timeout --until-done {.} {/} {//}"),
         ("worker", "simulate dot acknowledge --prefetch qos"),
-        ("worker", "--fail --history --pass-url --process-slot-var"),
         (
             "new_task",
             "--history --skip-sent --priority --max-priority",
@@ -185,6 +184,7 @@ fn the_short_help_of_a_run_fits_a_screen_and_ends_with_examples() {
     // Without a terminal, lines wrap at 100 columns, so a line that is too wide for 80 stays visible here.
     let short = output("worker", &["run", "-h"]);
     assert!(short.lines().count() <= 50, "{short}");
+    assert!(short.contains("--ok-exit"), "{short}");
     for line in short.lines() {
         assert!(line.chars().count() <= 80, "{line}");
     }

@@ -71,6 +71,8 @@ pub(super) enum WorkerCommand {
 
     /// List the jobs of `worker run`
     ///
+    /// Failed, outdated, unfinished and running jobs come first. With `--job NAME`, the job's command is never cut.
+    ///
     /// Without a URL, lists the jobs on the private broker (see `worker broker`), and also that broker's work
     /// queues that belong to no job.
     Jobs(JobsArgs),
@@ -88,8 +90,9 @@ pub(super) enum WorkerCommand {
 }
 
 impl CommandLine for EntryArgs {
-    const COMMON_OPTIONS: &str = "concurrency fields colsep prefetch json_lines exit_when_empty until_done \
-        timeout retries fail rate log_dir pass_url process_slot_var sshlogin url queue history quiet";
+    const COMMON_OPTIONS: &str = "concurrency fields prefetch exit_when_empty until_done timeout retries sshlogin url queue quiet";
+    const RARE_SUBCOMMANDS: &[&str] =
+        &["concurrency", "stop", "cancel", "history", "logs", "purge"];
     const FIRST_EXAMPLES: &str = concat!(
         "  worker                                 # sleep 1s per dot, then acknowledge\n",
         "  worker --prefetch 0                    # round robin instead of fair dispatch\n",
