@@ -3,11 +3,14 @@
 use super::guide::{DEADLINE, transcript};
 use crate::env::{self, Shell, Terminal};
 use crate::private_broker::owner::Owner;
+use crate::run::User;
 use crate::ssh::hosts::{Hosts, PLAIN, Setup};
 use std::fs;
 use std::process::Command;
 
 const README: &str = include_str!("../../../README.md");
+
+const PROMISE: &str = "If `worker run` exits with 0, every input has succeeded, and its result is saved and up to date.";
 
 /// Stands in for ffmpeg: copies the input to the output, which are its last two arguments.
 const FFMPEG: &str = "#!/bin/sh\nshift $(($# - 2))\ncp \"$1\" \"$2\"\n";
@@ -50,7 +53,12 @@ fn shell(owner: &Owner, hosts: &Hosts, script: &str) -> Command {
 
 /// The script that types the examples. The job on the user's files must fail, and every other line must succeed.
 fn examples() -> String {
-    let (typed, _) = transcript(part("## A job", "## Speed"));
+    let pages = [
+        part("## A job", "## Try it"),
+        part("## The queue", "## Speed"),
+    ]
+    .concat();
+    let (typed, _) = transcript(&pages);
 
     let mut script = FILES.to_owned();
     for line in typed {
@@ -144,15 +152,53 @@ fn the_example_of_the_queue_shows_its_real_output() {
 
 #[test]
 fn the_first_screen_has_the_recording_and_a_job_with_its_summary() {
-    let first_screen: Vec<&str> = README.lines().take(40).collect();
+    let first_screen: Vec<&str> = README.lines().take(24).collect();
     let first_screen = first_screen.join("\n");
 
-    for text in [
-        "(docs/demo.svg)",
-        "$ worker run ",
-        " done, after ",
-        "## The queue",
-    ] {
+    for text in ["(docs/demo.svg)", "$ worker run ", " done, after ", PROMISE] {
         assert!(first_screen.contains(text), "{text}");
     }
+}
+
+#[test]
+fn exit_code_0_keeps_the_promise() {
+    let user = User::new();
+    user.write("a", "first\n");
+    let copy = "worker run --output {}.out cp {} {out} ::: a";
+    user.bash(copy).expect(0);
+
+    for (line, code) in [
+        // An input has not succeeded.
+        ("worker run test -e ::: a missing", 1),
+        ("worker run 'cat {} | sort' ::: a missing", 1),
+        ("worker run -j 1 --max-tasks 1 echo ::: a b", 75),
+        // A result is not saved.
+        ("worker run cat ::: a > /dev/full", 74),
+        ("worker run --retries 0 --output {}.x true {out} ::: a", 1),
+        // A result is not up to date.
+        ("worker run --output {}.out sort -o {out} ::: a", 1),
+    ] {
+        user.bash(line).expect(code);
+    }
+
+    user.bash(&format!("echo second >> a; {copy}")).expect(0);
+    assert_eq!(fs::read(user.path("a.out")).unwrap(), b"first\nsecond\n");
+}
+
+#[test]
+fn each_subcommand_that_controls_a_job_needs_no_further_words() {
+    let item = README.lines().find(|line| line.contains("Control from"));
+    let mut quoted = item.unwrap().split('`').skip(1).step_by(2);
+    let first = quoted.next().unwrap();
+    let user = User::new();
+    let running = user.start("", "slow");
+    user.wait_until_ran("slow");
+
+    user.bash(first).expect(0);
+    for subcommand in quoted {
+        user.bash(&first.replace("status", subcommand)).expect(0);
+    }
+
+    user.write("go", "");
+    running.ended().expect(0);
 }

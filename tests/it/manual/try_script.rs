@@ -45,7 +45,7 @@ impl TryBroker {
 
 fn job_in_readme() -> String {
     let readme = std::fs::read_to_string(env::root().join("README.md")).unwrap();
-    let mut first_screen = readme.lines().take(30);
+    let mut first_screen = readme.lines().take(40);
     let job = first_screen.find_map(|line| line.strip_prefix("scripts/try '")?.strip_suffix('\''));
     job.unwrap().to_owned()
 }
