@@ -13,6 +13,7 @@
 //! - [`disk`], [`system`] and [`private_broker`]: describe this machine.
 //! - [`inherited`]: corrects the signals and the umask that the caller has passed on.
 //! - [`helper`]: runs this executable in another role.
+//! - [`systemd`]: notifies a service manager.
 //! - [`job_control`]: handles Ctrl+Z, and knows whether Ctrl+C reaches this process.
 //! - [`list`], [`group`], [`outcome`] and [`outdated`]: the terms that senders, workers and a job's ledger share.
 //! - [`number_map`]: a compact map from numbers to small values.
@@ -44,6 +45,7 @@ mod signals;
 pub mod stderr;
 pub mod stdio;
 pub mod system;
+pub mod systemd;
 pub mod terms;
 mod text;
 mod threads;

@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 use std::ffi::{CStr, CString, OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
-use wq_base::CONCEALED;
 use wq_base::output::marked::{MARK_VARIABLE, NOTICES_VARIABLE};
+use wq_base::{CONCEALED, systemd};
 use wq_files::transfer::FILES_VARIABLE;
 use wq_queue::task::{TRACE_CONTEXT, headers, is_valid_trace_value};
 
 /// The worker's environment variables that commands do not inherit. Some may reveal the broker's password. The others
-/// would let a command pose as the worker to systemd or to the `worker -S` that started it.
-const WITHHELD: [&str; 10] = [
+/// would let a command pose as the worker to the `worker -S` that started it.
+const WITHHELD: [&str; 7] = [
     "AMQP_URL",
     "AMQP_MANAGEMENT_URL",
     "WORKER_OPTIONS",
@@ -23,9 +23,6 @@ const WITHHELD: [&str; 10] = [
     MARK_VARIABLE,
     NOTICES_VARIABLE,
     FILES_VARIABLE,
-    "NOTIFY_SOCKET",
-    "WATCHDOG_USEC",
-    "WATCHDOG_PID",
 ];
 
 /// A function that returns the value of an environment variable for a task, or `None` if the variable stays unset.
@@ -147,6 +144,7 @@ fn is_withheld(name: &str, value: &OsStr, config: &EnvironmentConfig) -> bool {
     }
 
     WITHHELD.contains(&name)
+        || systemd::VARIABLES.contains(&name)
         || is_task_variable(name)
         || config.slot_variable.as_deref() == Some(name)
 }

@@ -239,9 +239,7 @@ impl EventLoop<'_> {
         });
 
         if let Err(error) = self.monitoring.update(snapshot) {
-            self.reporter.warn(&format!(
-                "cannot notify the service manager (NOTIFY_SOCKET): {error}"
-            ));
+            self.reporter.warn(&format!("{error:#}"));
         }
     }
 
