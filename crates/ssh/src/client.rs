@@ -1,5 +1,6 @@
 //! The command line of `ssh`, and the meaning of its messages.
 
+use crate::child::withhold_variables;
 use crate::protocol::MAX_SUSPENSION;
 use crate::supervisor::Failure;
 use std::os::unix::process::CommandExt as _;
@@ -21,6 +22,7 @@ impl SshConfig {
     pub(crate) fn of(host: &str) -> Self {
         let mut command = Command::new("ssh");
         command.args(["-G", "-T", "--", host]).process_group(0);
+        withhold_variables(&mut command);
         let output = command.stdin(Stdio::null()).output();
         let text = output.map_or_default(|output| output.stdout);
 

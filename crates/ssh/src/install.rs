@@ -1,5 +1,6 @@
 //! The local counterpart of `bootstrap.sh`: copies this executable to the hosts that lack it.
 
+use crate::child::withhold_variables;
 use crate::gate::Gate;
 use crate::notice::{Listener, Notice};
 use crate::protocol::{MAX_CHUNK, READY};
@@ -194,6 +195,7 @@ fn gzip_in_halves(bytes: &[u8]) -> Option<Vec<u8>> {
 fn gzip(bytes: &[u8]) -> Option<Vec<u8>> {
     let mut command = Command::new("gzip");
     command.arg("-1").env_remove("GZIP").stderr(Stdio::null());
+    withhold_variables(&mut command);
     let mut gzip = command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

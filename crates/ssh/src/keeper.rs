@@ -5,6 +5,7 @@
 //! Each connection therefore stays open until its `ssh` process exits, which happens when the remote worker has exited,
 //! or until the host's time-limited permission to run commands has expired.
 
+use crate::child::withhold_variables;
 use crate::supervisor::REQUEUE_TIME;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{
@@ -66,11 +67,9 @@ impl Keeper {
         let (sender, stdin) = UnixStream::pair()?;
 
         let mut command = Role::Keeper.command()?;
+        withhold_variables(&mut command);
         command
             .process_group(0)
-            .env_remove("AMQP_URL")
-            .env_remove(wq_base::CONCEALED);
-        command
             .stdin(OwnedFd::from(stdin))
             .stdout(Stdio::null())
             .stderr(Stdio::null());

@@ -28,6 +28,7 @@
 
 mod abandoned;
 mod agent;
+mod child;
 mod client;
 mod clock;
 mod config;

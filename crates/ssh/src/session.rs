@@ -1,5 +1,6 @@
 //! One attempt to run a worker on one host: an `ssh` process, and the threads that talk to it.
 
+use crate::child::withhold_variables;
 use crate::client;
 use crate::client::SshConfig;
 use crate::gate::Pass;
@@ -324,8 +325,8 @@ impl Link {
     fn spawn(&mut self, mut command: Command) -> Result<(ChildStdin, BufReader<ChildStdout>)> {
         // Give the process its own group. In the terminal's process group, Ctrl+C would terminate it and close the
         // connection.
-        command.process_group(0).env_remove("AMQP_URL");
-        command.env_remove(wq_base::CONCEALED);
+        command.process_group(0);
+        withhold_variables(&mut command);
         command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
