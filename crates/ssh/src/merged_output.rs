@@ -104,6 +104,8 @@ pub(super) struct Transcript {
     pub messages: Vec<(Message, sink::Output)>,
     /// Whether the worker has printed that it waits for tasks.
     has_waited: bool,
+    /// Whether the worker has started to consume.
+    pub is_ready: bool,
     /// Whether a task has failed permanently on this worker.
     pub has_given_up: bool,
     pub has_dead_letter: bool,
@@ -129,6 +131,7 @@ impl Transcript {
             task: None,
             messages: Vec::new(),
             has_waited: false,
+            is_ready: false,
             has_given_up: false,
             has_dead_letter: false,
             failures: 0,
@@ -299,6 +302,7 @@ impl<'a> Output<'a> {
                 let totals = serde_json::from_str(&text).unwrap_or_default();
                 self.totals.get_or_insert_default().add(totals);
             }
+            Tag::Ready => transcript.is_ready = true,
             Tag::NoProgram => transcript.lacks_program = true,
             Tag::NoRoom => transcript.lacks_room = true,
             Tag::GaveUp => transcript.has_given_up = true,

@@ -98,6 +98,47 @@ fn a_worker_notifies_startup_status_and_shutdown() {
 }
 
 #[test]
+fn the_launcher_of_hosts_notifies_in_place_of_its_workers() {
+    let broker = env::shared();
+    let proxy = Proxy::start(&broker.url);
+    let admin = Admin::new(broker, "notify-hosts");
+    let socket = Scratch::path("notify-hosts");
+    let mut manager = Manager::at(&socket);
+    let gate = Gate::new();
+
+    proxy.stall();
+    let options = ["-S", "1/:", "--connect-timeout", "1s"];
+    let mut launcher = worker(&proxy.url, &admin.queue, socket.as_str(), &options);
+    launcher.env("WATCHDOG_USEC", "1000000");
+    launcher.arg("--").args(gate.before("true"));
+    let mut launcher = spawn(launcher);
+    let (ready, stopping) = (["READY=1"], ["STOPPING=1"]);
+    launcher.message("retrying");
+    manager.wait_for_line("EXTEND_TIMEOUT_USEC=", &ready);
+    manager.wait_for_line("STATUS=0 of 1 hosts started", &ready);
+
+    proxy.restore();
+    manager.wait_for_line("READY=1", &stopping);
+    manager.wait_for_line("WATCHDOG=1", &["READY=1", "EXTEND", "STOPPING=1"]);
+
+    new_task(broker, &admin.queue, &["x"]).expect(0);
+    launcher.event("received");
+    launcher.signal(Signal::TERM);
+    manager.wait_for_line("STOPPING=1", &ready);
+    manager.wait_for_line("EXTEND_TIMEOUT_USEC=", &["READY=1", "STOPPING=1"]);
+    gate.open();
+    launcher.ended().expect(0);
+
+    // A worker that had inherited the socket would have sent its own status lines.
+    let mut statuses = manager
+        .seen
+        .iter()
+        .filter(|line| line.starts_with("STATUS="));
+    let is_from_launcher = statuses.all(|line| line.ends_with("hosts started"));
+    assert!(is_from_launcher, "{:?}", manager.seen);
+}
+
+#[test]
 fn an_unreachable_manager_causes_one_warning() {
     let broker = env::shared();
     for socket in ["/nowhere/notify", "not-a-socket"] {

@@ -28,6 +28,8 @@ pub enum Tag {
     NoRoom,
     /// The text is the worker's announcement that it is waiting for tasks.
     Waiting,
+    /// The worker has started to consume. Unlike `Waiting`, this is sent in every log format.
+    Ready,
     /// The text is a JSON object with the worker's final counts of tasks, such as done and failed.
     Totals,
     /// A task has failed permanently, which makes a worker with `--fail` exit with an error.

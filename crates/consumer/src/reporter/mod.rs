@@ -238,6 +238,7 @@ impl<'a> Reporter<'a> {
             ));
         }
 
+        self.report.tell_launcher(Tag::Ready, "");
         let line = self.report.tagged(Tag::Waiting, waiting_line());
         let line = if self.settings.belongs_to_run {
             None

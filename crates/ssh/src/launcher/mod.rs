@@ -2,6 +2,7 @@
 //! carries out the actions that the supervisor decides on.
 
 mod frames;
+mod systemd;
 
 use crate::LaunchConfig;
 use crate::abandoned::Abandoned;
@@ -29,6 +30,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 use wq_base::output::{Report, Verbosity};
+use wq_base::systemd::Notifier;
 use wq_base::{ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, on_signal, spawn};
 use wq_files::transfer::{OtherHosts, Server, TrafficMeter};
 use wq_slots::sink;
@@ -245,6 +247,7 @@ fn forward_signals(outbox: &Sender<Input>) -> Result<WhenInterrupted> {
 impl Launcher<'_> {
     /// Runs the main loop until the job is over.
     fn supervise(mut self, inbox: &Receiver<Input>) -> Result<ExitCode> {
+        let mut notifier = Notifier::from_environment();
         let mut next_tick = Instant::now() + TICK;
         loop {
             // Stop before reading more from the hosts if outcomes can no longer be recorded. The next message could
@@ -256,6 +259,10 @@ impl Launcher<'_> {
             self.perform_actions();
             if let Some(exit) = self.supervisor.outcome() {
                 return Ok(self.finish(exit)?);
+            }
+
+            if let Some(notifier) = &mut notifier {
+                self.notify(notifier);
             }
 
             // Wait for input until the next tick, or until the hosts are due an announcement of finished inputs.
