@@ -54,9 +54,10 @@ pub(super) fn command(host: &str, connect_timeout: Duration) -> Command {
     );
 
     // Override settings that the user may have configured for interactive logins. An open shared connection
-    // (`ControlMaster`) is still used.
+    // (`ControlMaster`) is still used. Above `LogLevel=ERROR`, ssh prints the server's banner, which would be taken for
+    // the cause of a failure.
     let overrides =
-        "BatchMode=yes ControlMaster=no RemoteCommand=none ExitOnForwardFailure=no LogLevel=INFO";
+        "BatchMode=yes ControlMaster=no RemoteCommand=none ExitOnForwardFailure=no LogLevel=ERROR";
 
     let mut command = Command::new("ssh");
     for option in timeouts.split(' ').chain(overrides.split(' ')) {

@@ -135,6 +135,39 @@ fn each_unusable_host_is_named_once_with_the_reason() {
 
 #[test]
 #[ignore = "needs sshd"]
+fn a_banner_is_not_the_cause_of_a_failure() {
+    let Some(mut hosts) = Hosts::new(&[]) else {
+        return;
+    };
+    hosts.write("banner", "Permission denied (to strangers)\nWelcome\n");
+    let banner = format!("-o Banner={}", hosts.path("banner").display());
+    let no_keys = format!("{banner} -o PubkeyAuthentication=no");
+    for (name, shell, sshd) in [
+        ("closed", "/bin/false", &banner),
+        ("password", "/bin/sh", &no_keys),
+    ] {
+        hosts.add(
+            name,
+            Setup {
+                shell,
+                sshd,
+                ..PLAIN
+            },
+        );
+    }
+
+    let ended = hosts
+        .launch("-S closed,password", "true")
+        .ended()
+        .expect(69);
+
+    ended
+        .says("closed: not started: the connection was closed")
+        .says("password: not started: me@password: Permission denied");
+}
+
+#[test]
+#[ignore = "needs sshd"]
 fn a_cut_connection_costs_no_task_and_the_host_returns() {
     let Some((hosts, mut launcher)) = busy("--until-done --heartbeat 10m") else {
         return;
