@@ -210,12 +210,12 @@ impl Peer {
 }
 
 /// Whether `error` is about a certificate without extensions, as OpenSSL's plain `x509 -req` makes before version 3.2.
-pub(super) fn is_version_1(error: &CertificateError) -> bool {
+fn is_version_1(error: &CertificateError) -> bool {
     describe(error) == "UnsupportedCertVersion"
 }
 
 /// Returns the name of `error`, without the types that wrap it.
-pub(super) fn describe(error: &CertificateError) -> String {
+fn describe(error: &CertificateError) -> String {
     match error {
         CertificateError::Other(inner) => inner.to_string(),
         _ => error.to_string(),

@@ -1,6 +1,5 @@
 //! Loads CA certificates, client certificates and private keys.
 
-use super::failure::{describe, is_version_1};
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{self, PemObject};
@@ -69,27 +68,25 @@ pub(super) fn client_cert(
         .map_err(|_| key_file.invalid("its private key is damaged, or of an unsupported type"))?;
 
     let client_cert = CertifiedKey::new(chain, signing_key);
-    let is_other_key = match client_cert.keys_match() {
-        Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch)) => true,
-        // RabbitMQ accepts a client certificate of X.509 version 1, which rustls cannot parse.
-        Err(rustls::Error::InvalidCertificate(error)) if is_version_1(&error) => {
-            lacks_public_key(&client_cert)
-        }
-        Err(rustls::Error::InvalidCertificate(error)) => {
-            let reason = describe(&error);
-            return Err(cert_file.invalid(&format!("it contains a damaged certificate ({reason})")));
-        }
-        // Ignore other errors: a key that rustls cannot compare with the certificate may still be valid.
-        Ok(()) | Err(_) => false,
-    };
-
-    if is_other_key {
+    if is_other_key(&client_cert) {
         let cert_path = cert_file.path.display();
         return Err(key_file.invalid(&format!(
             "its key does not belong to the certificate in {cert_path}"
         )));
     }
     Ok(client_cert)
+}
+
+/// Whether the private key is known not to belong to the certificate.
+fn is_other_key(client_cert: &CertifiedKey) -> bool {
+    match client_cert.keys_match() {
+        Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch)) => true,
+        // The broker judges the certificate. It accepts some that rustls does not parse, such as those of X.509
+        // version 1 or with an unknown critical extension.
+        Err(rustls::Error::InvalidCertificate(_)) => lacks_public_key(client_cert),
+        // A key that rustls cannot compare with the certificate may still be valid.
+        Ok(()) | Err(_) => false,
+    }
 }
 
 /// Whether the public key is missing from the bytes of a certificate that rustls does not parse.

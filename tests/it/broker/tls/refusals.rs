@@ -292,6 +292,29 @@ fn fails_on_a_non_tls_or_stalled_server() {
 
 #[test]
 #[ignore = "starts a broker"]
+fn the_broker_judges_a_client_certificate_with_a_critical_extension() {
+    let tls = Tls::shared();
+    let [port] = tls.listen([(LOCAL, "server.pem", REQUIRE_CLIENT_CERT)]);
+    let [ca, cert] = ["ca.pem", "client-critical.pem"].map(|name| tls.path(name));
+    let queue = env::unique("critical");
+    let attempt = |key| {
+        let files = ["--cacert", &ca, "--cert", &cert, "--key", &tls.path(key)];
+        send(&[&["-u", &url(LOCAL, port), "-q", &queue, "x"], &files[..]].concat())
+    };
+
+    // Whether the broker accepts the extension depends on its version of Erlang.
+    let ended = attempt("client.key");
+    if !ended.stdout.contains("Sent") {
+        ended.expect(77).says("the broker refused the certificate");
+    }
+
+    attempt("server.key")
+        .expect(78)
+        .says("its key does not belong to the certificate");
+}
+
+#[test]
+#[ignore = "starts a broker"]
 fn certificates_of_plain_openssl_serve_a_client_but_not_a_broker() {
     let tls = Tls::shared();
     let ca = tls.path("ca.pem");
