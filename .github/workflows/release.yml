@@ -139,7 +139,8 @@ jobs:
         with:
           path: dist
           merge-multiple: true
-      - run: cd dist && sha256sum -- * | tee SHA256SUMS
+      # Unlike `tee`, a redirection creates the file only after `*` is expanded.
+      - run: cd dist && sha256sum -- * >SHA256SUMS && sha256sum --check SHA256SUMS
       - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
         with:
           subject-path: dist/*
