@@ -7,10 +7,10 @@
 # For COMMAND's programs make an image FROM this one that has them too; they often want a shell and
 # the usual tools, so this is Debian's small image and not an empty one. It needs no write access
 # (--read-only) but what COMMAND does. As the first process the worker reaps processes that commands
-# leave behind. `docker stop --time 600` gives running tasks ten minutes to finish.
+# leave behind. `docker stop -t 600` gives running tasks ten minutes to finish.
 ARG BASE=debian:13-slim
-# Its libc must not be newer than that of BASE.
-ARG BUILDER=rust:1.100-slim-trixie
+# Debian 12 is chosen for its old libc: the binaries then also run on a BASE such as ubuntu:22.04.
+ARG BUILDER=rust:1.100-slim-bookworm
 
 # The image without the binaries; scripts/lib/image adds those it finds built.
 FROM ${BASE} AS runtime
@@ -32,3 +32,5 @@ FROM runtime
 # Whom amqps:// trusts.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /src/target/dist/new_task /src/target/dist/worker /usr/local/bin/
+# Fails the build if the libc of BASE is too old.
+RUN worker --version && new_task --version
