@@ -1,7 +1,10 @@
 # Workers that always run. A pod that is deleted finishes its running tasks first.
 #
-#   kubectl create secret generic work-queue --from-literal=url=amqp://USER:PASSWORD@HOST:5672/VHOST
+# Adapt the image, the command and the queue below, and export the broker's URL as AMQP_URL. Then:
+#
+#   kubectl create secret generic work-queue --from-literal=url="$AMQP_URL"
 #   kubectl apply -f contrib/kubernetes/deployment.yaml
+#   new_task --queue task_queue --file list
 apiVersion: apps/v1
 kind: Deployment
 metadata:

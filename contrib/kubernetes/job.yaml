@@ -1,10 +1,14 @@
 # A finite queue: four workers do what is in it, and the job is complete when all of it is done.
 #
-#   new_task --file list                (any number of tasks)
+# Adapt this file, set AMQP_URL and create the secret as in deployment.yaml. Then:
+#
+#   new_task --queue task_queue --file list
+#   kubectl delete --ignore-not-found -f contrib/kubernetes/job.yaml
 #   kubectl apply -f contrib/kubernetes/job.yaml
 #   kubectl wait --for=condition=complete job/work-queue-batch --timeout=1h
 #
-# The secret is that of deployment.yaml.
+# The deletion removes the Job of an earlier list. A finished Job stays for a day, during which
+# `apply` would start no pod and `wait` would succeed at once.
 apiVersion: batch/v1
 kind: Job
 metadata:

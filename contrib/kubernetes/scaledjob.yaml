@@ -1,9 +1,14 @@
 # Long tasks, by KEDA (https://keda.sh): a pod for each, made when a task waits, and never
 # taken away in the middle of one.
 #
-# The secret is that of deployment.yaml; KEDA reads the length of the queue with the same URL. It takes
-# a single one: where workers have a list of nodes, give KEDA a key of its own in the secret. For
-# tasks of more than half an hour, see "Long tasks" in docs/reference/brokers.md.
+# Adapt this file, set AMQP_URL and create the secret as in deployment.yaml. Then:
+#
+#   new_task --queue task_queue --file list
+#   kubectl apply -f contrib/kubernetes/scaledjob.yaml
+#
+# KEDA reads the length of the queue with the secret's URL. It takes a single URL: where workers have
+# a list of nodes, give KEDA a key of its own in the secret. For tasks of more than half an hour, see
+# "Long tasks" in docs/reference/brokers.md.
 #
 # KEDA does not see `worker pause`, and would start maxReplicaCount idle pods. Pause KEDA instead:
 #
