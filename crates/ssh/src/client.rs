@@ -1,5 +1,6 @@
 //! The command line of `ssh`, and the meaning of its messages.
 
+use crate::child::withhold_variables;
 use crate::protocol::MAX_SUSPENSION;
 use crate::supervisor::Failure;
 use std::os::unix::process::CommandExt as _;
@@ -21,6 +22,7 @@ impl SshConfig {
     pub(crate) fn of(host: &str) -> Self {
         let mut command = Command::new("ssh");
         command.args(["-G", "-T", "--", host]).process_group(0);
+        withhold_variables(&mut command);
         let output = command.stdin(Stdio::null()).output();
         let text = output.map_or_default(|output| output.stdout);
 
@@ -52,9 +54,10 @@ pub(super) fn command(host: &str, connect_timeout: Duration) -> Command {
     );
 
     // Override settings that the user may have configured for interactive logins. An open shared connection
-    // (`ControlMaster`) is still used.
+    // (`ControlMaster`) is still used. Above `LogLevel=ERROR`, ssh prints the server's banner, which would be taken for
+    // the cause of a failure.
     let overrides =
-        "BatchMode=yes ControlMaster=no RemoteCommand=none ExitOnForwardFailure=no LogLevel=INFO";
+        "BatchMode=yes ControlMaster=no RemoteCommand=none ExitOnForwardFailure=no LogLevel=ERROR";
 
     let mut command = Command::new("ssh");
     for option in timeouts.split(' ').chain(overrides.split(' ')) {
