@@ -27,8 +27,8 @@ use table::Extent;
 use wq_admin::Consent;
 use wq_admin::management::Address;
 use wq_amqp::connector::Connector;
-use wq_base::output::Report;
-use wq_base::{ExitCode, Fault, Kind};
+use wq_base::output::{Report, Verbosity};
+use wq_base::{ExitCode, Fault, Kind, concurrently};
 use wq_private_broker as private;
 use wq_queue::queues::QueueName;
 
@@ -129,14 +129,23 @@ fn read_listing(
     with_connection(connector, report, |connection| {
         // List the queues while `connection` is open. The listing takes seconds, and without a connection the user's
         // private local broker might stop itself as idle in that time.
-        let listed_names = if config.is_selection() {
-            Ok(Vec::new())
-        } else {
-            queue_names(broker, config.management.as_ref(), connector, report)
+        let listing_report = report.for_thread(Verbosity::Normal);
+        let list_names = move || {
+            if config.is_selection() {
+                return Ok(Vec::new());
+            }
+            queue_names(
+                broker,
+                config.management.as_ref(),
+                connector,
+                listing_report,
+            )
         };
 
         let selected = selected_jobs(config, broker);
-        let jobs = with_figures(selected, connector, connection, report)?;
+        let count_jobs = || with_figures(selected, connector, connection, report);
+        let (listed_names, jobs) = concurrently(list_names, count_jobs);
+        let jobs = jobs?;
 
         let (names, queues_fault) = match listed_names {
             Ok(names) => (names, None),

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use wq_admin::management::{Address, Management};
 use wq_amqp::Connection;
 use wq_amqp::connector::Connector;
-use wq_base::output::{Report, Verbosity};
+use wq_base::output::Report;
 use wq_base::{Fault, Kind, interruptible};
 use wq_observer::observe::Leftovers;
 use wq_private_broker as private;
@@ -31,12 +31,11 @@ pub(super) fn queue_names(
     broker: &Broker,
     api: Option<&Address>,
     connector: &Connector,
-    report: &Report,
+    report: Report,
 ) -> Result<Vec<String>, Fault> {
     match api.zip(connector.endpoints.first()) {
         Some((api, node)) => Management::new(api, node, &connector.options)?.queue_names(),
         None if broker.is_private => {
-            let report = report.for_thread(Verbosity::Normal);
             interruptible(&connector.options.when_interrupted, move || {
                 let names = private::queue_names(&report);
                 names.map_err(|error| Fault::new(Kind::Other, format!("{error:#}")))
@@ -58,7 +57,11 @@ pub(super) fn other_queues<'a>(
     connection: &mut Connection,
 ) -> Result<Vec<OtherQueue>, Fault> {
     let names: BTreeSet<&str> = names.map(String::as_str).collect();
-    let own: BTreeSet<&str> = jobs.iter().map(|row| row.job.name.as_str()).collect();
+    let own: BTreeSet<&str> = jobs
+        .iter()
+        .filter(|row| row.has_queue)
+        .map(|row| row.job.name.as_str())
+        .collect();
     let is_auxiliary = |name| Auxiliary::possible_owners(name).any(|owner| names.contains(owner));
     let others = names.difference(&own).filter(|name| !is_auxiliary(name));
 

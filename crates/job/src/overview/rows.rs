@@ -29,7 +29,14 @@ pub(super) fn with_figures(
 ) -> Result<Vec<Row>, Fault> {
     let mut jobs = Vec::new();
     for job in recorded.into_iter().rev() {
-        match row_of(&job, connector, connection, report) {
+        // Most jobs of a long list have given up their queues, and a request for a missing queue is slow.
+        let row = if job.record.has_succeeded() && job.record.queues.is_pruned {
+            row_without_queue(&job, false, report)
+        } else {
+            row_of(&job, connector, connection, report)
+        };
+
+        match row {
             Ok(row) => jobs.extend(row),
             Err(_) if connection.is_alive() && is_pruned(&job) => {}
             Err(fault) => return Err(fault),
