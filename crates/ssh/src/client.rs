@@ -54,10 +54,9 @@ pub(super) fn command(host: &str, connect_timeout: Duration) -> Command {
     );
 
     // Override settings that the user may have configured for interactive logins. An open shared connection
-    // (`ControlMaster`) is still used. Above `LogLevel=ERROR`, ssh prints the server's banner, which would be taken for
-    // the cause of a failure.
+    // (`ControlMaster`) is still used.
     let overrides =
-        "BatchMode=yes ControlMaster=no RemoteCommand=none ExitOnForwardFailure=no LogLevel=ERROR";
+        "BatchMode=yes ControlMaster=no RemoteCommand=none ExitOnForwardFailure=no LogLevel=INFO";
 
     let mut command = Command::new("ssh");
     for option in timeouts.split(' ').chain(overrides.split(' ')) {
@@ -93,9 +92,10 @@ pub(super) fn refusal(lines: &[String], host: &str) -> Option<Failure> {
         "Host key verification failed",
         "Too many auth",
     ];
+    // The server's banner comes before the messages of ssh.
     let line = lines
         .iter()
-        .find(|line| signs.iter().any(|sign| line.contains(sign)))?;
+        .rfind(|line| signs.iter().any(|sign| line.contains(sign)))?;
 
     let line = line.trim_end_matches('.');
     let text = format!(

@@ -385,17 +385,26 @@ impl Link {
         let deadline = Instant::now() + STDERR_TIMEOUT;
         let lines = std::iter::from_fn(|| self.stderr_lines.recv_deadline(deadline).ok());
         let lines: Vec<String> = lines.filter(|line| !line.is_empty()).collect();
+
+        // ssh exits with `SSH_ERROR` for its own errors. Any other code comes from the shell on the host, and the last
+        // line may then be the server's banner.
+        if !self.has_logged_in
+            && let Some(code) = self.exit_code().filter(|code| *code != SSH_ERROR)
+        {
+            let quote = lines
+                .last()
+                .map_or_default(|line| format!(", after the line `{line}`"));
+            return Failure::transient(format!(
+                "the login has ended with exit code {code}{quote}; {LOGIN_HINT}"
+            ));
+        }
+
         if let Some(failure) = client::refusal(&lines, &self.host.name) {
             return failure;
         }
-
         let text = lines.last().map_or("the connection was closed", |line| {
             line.trim_end_matches('.')
         });
-        // ssh exits with `SSH_ERROR` for its own errors. Any other code comes from the shell on the host.
-        if !self.has_logged_in && self.exit_code().is_some_and(|code| code != SSH_ERROR) {
-            return Failure::transient(format!("{text}; {LOGIN_HINT}"));
-        }
         Failure::transient(text.to_owned())
     }
 

@@ -142,9 +142,11 @@ fn a_banner_is_not_the_cause_of_a_failure() {
     hosts.write("banner", "Permission denied (to strangers)\nWelcome\n");
     let banner = format!("-o Banner={}", hosts.path("banner").display());
     let no_keys = format!("{banner} -o PubkeyAuthentication=no");
+    let old_cipher = format!("{banner} -o Ciphers=3des-cbc");
     for (name, shell, sshd) in [
         ("closed", "/bin/false", &banner),
         ("password", "/bin/sh", &no_keys),
+        ("cipher", "/bin/sh", &old_cipher),
     ] {
         hosts.add(
             name,
@@ -157,12 +159,13 @@ fn a_banner_is_not_the_cause_of_a_failure() {
     }
 
     let ended = hosts
-        .launch("-S closed,password", "true")
+        .launch("-S closed,password,cipher", "true")
         .ended()
         .expect(69);
 
     ended
-        .says("closed: not started: the connection was closed")
+        .says("closed: not started: the login has ended with exit code 1")
+        .says("no matching cipher")
         .says("password: not started: me@password: Permission denied");
 }
 
