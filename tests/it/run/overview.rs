@@ -118,6 +118,7 @@ fn a_small_terminal_shows_the_failed_job_with_its_directory_and_command() {
     assert!(lines[2].starts_with("    false word word"), "{brief}");
     assert_eq!(brief.matches(" done ").count(), 8, "{brief}");
     assert!(brief.contains("2 more rows"), "{brief}");
+    assert!(brief.contains(&format!("status --job {failed}")), "{brief}");
     assert!(!brief.contains("END"), "{brief}");
 
     let whole = screen(&format!("jobs --job {failed}"));

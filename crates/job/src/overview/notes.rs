@@ -8,6 +8,7 @@ use crate::next_step::{self, Advice};
 use crate::progress::figures::JobStatus;
 use crate::store::Job;
 use std::time::Duration;
+use wq_admin::terminal_size;
 use wq_amqp::connector::Connector;
 use wq_base::Fault;
 use wq_base::output::Report;
@@ -65,7 +66,13 @@ pub(super) fn note_stopped_jobs(
         )
     };
     let stopped: Vec<_> = jobs.iter().filter(has_work).collect();
-    let (older, latest) = stopped.split_at(stopped.len().saturating_sub(MAX_EXPLAINED));
+    // On a terminal, more advice would push the table off the screen.
+    let explained = if terminal_size().is_some() {
+        1
+    } else {
+        MAX_EXPLAINED
+    };
+    let (older, latest) = stopped.split_at(stopped.len().saturating_sub(explained));
 
     for row in latest {
         next_step::note(&row.job, row.figures, row.has_queue, broker, report);
@@ -75,6 +82,22 @@ pub(super) fn note_stopped_jobs(
     if !older.is_empty() && !report.is_json() {
         let hint = broker.hint("jobs --job NAME");
         report.note(&format!("for an older job, see `{hint}`"));
+    }
+}
+
+/// Says where the causes are, for the latest failed job and for outdated jobs.
+pub(super) fn note_causes(jobs: &[Row], broker: &Broker, report: &Report) {
+    if report.is_json() {
+        return;
+    }
+    let latest = |state| jobs.iter().rfind(|row| row.figures.state == state);
+
+    if let Some(row) = latest(JobStatus::Failed) {
+        let hint = broker.job_hint("status", &row.job.name);
+        report.note(&format!("to see why a job has failed: {hint}"));
+    }
+    if latest(JobStatus::Outdated).is_some() {
+        report.note("to see why a job is outdated, run its line again");
     }
 }
 

@@ -18,6 +18,8 @@ pub(super) struct OtherQueue {
     pub name: QueueName,
     pub leftovers: Leftovers,
     pub delivered: Delivered,
+    /// Whether a worker listens for requests.
+    has_workers: bool,
 }
 
 impl OtherQueue {
@@ -65,23 +67,29 @@ pub(super) fn other_queues<'a>(
     let is_auxiliary = |name| Auxiliary::possible_owners(name).any(|owner| names.contains(owner));
     let others = names.difference(&own).filter(|name| !is_auxiliary(name));
 
-    let mut queues = Vec::new();
+    let mut queues: Vec<OtherQueue> = Vec::new();
     for name in others.filter_map(|name| name.parse::<QueueName>().ok()) {
-        match count(name, connector, connection) {
+        match count(name, connection) {
             Ok(queue) => queues.extend(queue),
             Err(fault) if !connection.is_alive() => return Err(fault),
             Err(_) => {}
         }
     }
+
+    let busy: Vec<&mut OtherQueue> = queues
+        .iter_mut()
+        .filter(|queue| queue.has_workers)
+        .collect();
+    let names: Vec<_> = busy.iter().map(|queue| &queue.name).collect();
+    let replies = Delivered::ask_all(&names, connector);
+    for (queue, delivered) in busy.into_iter().zip(replies) {
+        queue.delivered = delivered;
+    }
     Ok(queues)
 }
 
-/// Returns the counts of the queue `name`, or `None` if it is gone.
-fn count(
-    name: QueueName,
-    connector: &Connector,
-    connection: &mut Connection,
-) -> Result<Option<OtherQueue>, Fault> {
+/// Returns what the broker knows about the queue `name`, or `None` if it is gone.
+fn count(name: QueueName, connection: &mut Connection) -> Result<Option<OtherQueue>, Fault> {
     let Some(leftovers) = Leftovers::count(connection, &name)? else {
         return Ok(None);
     };
@@ -89,9 +97,7 @@ fn count(
     // A paused or stopping worker runs tasks without consuming, and an application's consumer never replies.
     let roster = inspect_briefly(connection, &Auxiliary::Roster.name(&name));
     let has_workers = matches!(roster, Ok(Some(roster)) if roster.consumers > 0);
-    let delivered = if has_workers {
-        Delivered::ask(&name, connector)
-    } else if leftovers.consumers > 0 {
+    let delivered = if leftovers.consumers > 0 {
         Delivered::UNKNOWN
     } else {
         Delivered::NONE
@@ -101,5 +107,6 @@ fn count(
         name,
         leftovers,
         delivered,
+        has_workers,
     }))
 }

@@ -27,7 +27,7 @@ pub(super) fn with_figures(
     connection: &mut Connection,
     report: &Report,
 ) -> Result<Vec<Row>, Fault> {
-    let mut jobs = Vec::new();
+    let mut jobs: Vec<Row> = Vec::new();
     for job in recorded.into_iter().rev() {
         // Most jobs of a long list have given up their queues, and a request for a missing queue is slow.
         let row = if job.record.has_succeeded() && job.record.queues.is_pruned {
@@ -43,10 +43,14 @@ pub(super) fn with_figures(
         }
     }
 
-    for row in &mut jobs {
-        if row.running.exact().is_none() {
-            row.running = Delivered::ask(&row.job.name, connector).running;
-        }
+    let busy: Vec<&mut Row> = jobs
+        .iter_mut()
+        .filter(|row| row.running.exact().is_none())
+        .collect();
+    let names: Vec<_> = busy.iter().map(|row| &row.job.name).collect();
+    let replies = Delivered::ask_all(&names, connector);
+    for (row, delivered) in busy.into_iter().zip(replies) {
+        row.running = delivered.running;
     }
     Ok(jobs)
 }

@@ -13,8 +13,11 @@ use wq_base::output::{Report, without_end};
 use wq_base::{counted, escape};
 use wq_observer::observe::Count;
 
-/// The number of finished jobs and idle queues that a terminal shows. More would push the failed jobs off the screen.
+/// The maximum number of finished jobs and idle queues that a terminal shows.
 const MAX_FINISHED: usize = 8;
+
+/// The lines of a terminal that are kept for the table's heading and the notes below it.
+const RESERVED_LINES: usize = 10;
 
 /// The width from which a terminal has room for the start of each command beside the other columns.
 const WIDE_TERMINAL: usize = 110;
@@ -46,7 +49,7 @@ struct Entry {
     age: String,
     state: &'static str,
     done: String,
-    left: u64,
+    left: Count,
     failed: u64,
     running: Count,
     directory: String,
@@ -84,7 +87,7 @@ fn print_events(jobs: &[Row], queues: &[OtherQueue], report: &mut Report) {
 }
 
 fn print_table(jobs: &[Row], queues: &[OtherQueue], extent: Extent, report: &mut Report) {
-    let width = terminal_size().map(|(_, width)| width);
+    let (height, width) = terminal_size().unzip();
     let home = width.and(env::home_dir());
 
     // The sort is stable, so the latest job comes first within its group.
@@ -93,9 +96,13 @@ fn print_table(jobs: &[Row], queues: &[OtherQueue], extent: Extent, report: &mut
     entries.sort_by_key(|entry| entry.urgency);
 
     let total = entries.len();
-    if width.is_some() && extent == Extent::Brief {
+    if let Some(height) = height
+        && extent == Extent::Brief
+    {
+        // Finished jobs must not push the others off the screen, each of which may take two lines.
         let unfinished = entries.partition_point(|entry| entry.urgency < Urgency::Finished);
-        entries.truncate(unfinished + MAX_FINISHED);
+        let room = height.saturating_sub(RESERVED_LINES + 2 * unfinished);
+        entries.truncate(unfinished + room.clamp(1, MAX_FINISHED));
     }
 
     let table = layout(&entries, width.unwrap_or(usize::MAX), extent).join("\n");
@@ -127,7 +134,7 @@ fn job_entry(row: &Row, home: Option<&Path>) -> Entry {
         age: compact(record.age()),
         state: figures.state.into(),
         done: figures.done.to_string(),
-        left: figures.left,
+        left: Count::Exactly(figures.left),
         failed: figures.dead + figures.discarded,
         running: row.running,
         directory: abbreviated(record.directory(), home),
@@ -146,6 +153,10 @@ fn queue_entry(queue: &OtherQueue) -> Entry {
     } else {
         Urgency::Finished
     };
+    let left = match queue.delivered.running {
+        Count::Exactly(_) => Count::Exactly(queue.left()),
+        Count::AtLeast(_) => Count::AtLeast(queue.left()),
+    };
 
     Entry {
         urgency,
@@ -153,7 +164,7 @@ fn queue_entry(queue: &OtherQueue) -> Entry {
         age: "-".to_owned(),
         state: "queue",
         done: "-".to_owned(),
-        left: queue.left(),
+        left,
         failed: queue.leftovers.dead,
         running: queue.delivered.running,
         directory: "-".to_owned(),
