@@ -73,7 +73,7 @@ fn the_bar_leaves_its_connections_to_the_job_at_a_limit() {
     with_four_connections(|user| {
         let run = user.command("run -j 1 --retries 1 sh task ::: a b");
         let terminal = Terminal::run(&run, 200, 24);
-        let screen = terminal.shows("so far");
+        let screen = terminal.shows("no connection to spare");
         assert!(!screen.contains("warning"), "{screen}");
         user.write("go", "");
 

@@ -94,6 +94,14 @@ enum Output {
 }
 
 impl Output {
+    /// Replaces the figures, which would become stale.
+    fn show_connection_limit(&self) {
+        if let Self::Bar { bar, .. } = self {
+            let text = "no progress is shown, because the broker has no connection to spare";
+            bar.draw(|(_, width)| vec![without_end(text, width.saturating_sub(1))]);
+        }
+    }
+
     fn show(&self, view: &View, clock: &mut Clock) {
         match self {
             Self::Bar { bar, lists_workers } => {
@@ -127,6 +135,7 @@ fn show_until_interrupted(config: &Config, output: &Output, poll_report: &Report
         // A worker that cannot reply may lack a connection for its retries too.
         if !snapshot.is_complete() && is_at_connection_limit(config) {
             tracker.disconnect();
+            output.show_connection_limit();
             config.sleep_until(Instant::now() + RELEASE_TIME)?;
         }
         Ok(())
