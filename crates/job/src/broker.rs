@@ -4,7 +4,7 @@ use super::destination;
 use super::record::Record;
 use super::record::transition::Transition;
 use super::store::{Job, Store, file_name};
-use super::whole_line::{explain_placeholders, whole_line, with_comment};
+use super::whole_line::{explain_placeholders, introduce, whole_line};
 use wq_admin as admin;
 use wq_amqp::connector::Connector;
 use wq_amqp::{Connection, Route};
@@ -49,16 +49,20 @@ impl Broker {
         )
     }
 
-    /// Returns a `worker run --resume` command line that repeats the command and the input list of `job`. Returns
+    /// Returns a `worker run` command line that repeats the command and the input list of `job`. Returns
     /// `None` if the job has not stored the hashes of its inputs, which are needed to match the list against the job.
     pub fn whole_line(&self, job: &Job) -> Option<String> {
-        let line = self.whole_line_with(job, &destination::latest_redirection(job))?;
-        Some(self.with_comment(line, job))
+        self.whole_line_with(job, &destination::latest_redirection(job))
     }
 
-    /// Returns `line`, which continues `job`, with a shell comment that explains its placeholders.
-    pub fn with_comment(&self, line: String, job: &Job) -> String {
-        with_comment(line, job, &self.access_options)
+    /// Returns the words that introduce `line` in a message: `text`, the explanation of any placeholders, and a colon.
+    pub fn introduce(&self, text: &str, line: &str, job: &Job) -> String {
+        introduce(text, line, job, &self.access_options)
+    }
+
+    /// Builds an error with `text`, followed by the `line` that continues `job`.
+    pub fn fault_with_line(&self, kind: Kind, text: &str, line: String, job: &Job) -> Fault {
+        Fault::new(kind, self.introduce(text, &line, job)).with_commands(vec![line])
     }
 
     /// Says what the user must type in place of each placeholder of `line`, which continues `job`.
@@ -66,7 +70,7 @@ impl Broker {
         explain_placeholders(line, job, &self.access_options)
     }
 
-    /// Like [`Self::whole_line`], but the line ends in `redirection`, and has no comment.
+    /// Like [`Self::whole_line`], but the line ends in `redirection`.
     pub fn whole_line_with(&self, job: &Job, redirection: &str) -> Option<String> {
         whole_line(job, &self.access_options, redirection)
     }

@@ -104,12 +104,15 @@ pub fn check_not_outdated(job: &Job, broker: &Broker) -> Result<(), Fault> {
 
 /// Returns the error for a call without a list, if an earlier call has found `count` inputs of `job` outdated.
 pub fn outdated_earlier(job: &Job, count: u64, broker: &Broker) -> Fault {
+    let inputs = counted(count, "outdated input");
     let text = format!(
-        "job {} has {}; its whole line names the cause, and takes --changed:",
-        job.name,
-        counted(count, "outdated input")
+        "job {} has {inputs}; to see why, run its whole line again, and then add --changed",
+        job.name
     );
-    Fault::new(Kind::Other, text).with_commands(broker.whole_line(job).into_iter().collect())
+    match broker.whole_line(job) {
+        Some(line) => broker.fault_with_line(Kind::Other, &text, line, job),
+        None => Fault::new(Kind::Other, text),
+    }
 }
 
 /// Returns the caveat that a `job` with `--keep-order` cannot put the outputs of its failed inputs in their places.
@@ -125,11 +128,12 @@ pub fn with_caveats(line: &str, job: &Job, broker: &Broker) -> Vec<String> {
 
     // The user may have corrected the failed inputs in the list, which the short line does not read.
     if let Some((file, whole)) = changed_list(job, broker).filter(|(_, whole)| whole != line) {
-        lines.push(format!(
-            "{} has changed; to continue with the new list instead:",
+        let text = format!(
+            "{} has changed; to continue with the new list instead",
             file.display()
-        ));
-        lines.push(format!("  {}", broker.with_comment(whole, job)));
+        );
+        lines.push(broker.introduce(&text, &whole, job));
+        lines.push(format!("  {whole}"));
     }
     lines
 }

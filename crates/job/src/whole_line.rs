@@ -6,7 +6,7 @@ use super::store::Job;
 use wq_base::working_directory;
 use wq_options::name::Name;
 
-/// Returns a `worker run --resume` command line that repeats the command and the input list of `job`. Returns `None` if
+/// Returns a `worker run` command line that repeats the command and the input list of `job`. Returns `None` if
 /// the job has not stored the hashes of its inputs, without which that line cannot skip finished inputs. The line
 /// includes `access_options` (the broker's URL and credentials, each after a space), and ends in `redirection`.
 pub(crate) fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<String> {
@@ -30,7 +30,12 @@ pub(crate) fn whole_line(job: &Job, access_options: &str, redirection: &str) -> 
     } else {
         String::new()
     };
-    let run = format!("worker run --resume{name}{access_options}");
+    let resume = if is_continued_by_its_files(job) {
+        ""
+    } else {
+        " --resume"
+    };
+    let run = format!("worker run{resume}{name}{access_options}");
     let options = display(&options);
     // Leaving the command out would be unsafe: if the job is gone, that line runs the inputs as commands.
     let command = or_placeholder(&record.command);
@@ -66,12 +71,26 @@ pub(crate) fn explain_placeholders(line: &str, job: &Job, access_options: &str) 
     sentences
 }
 
-/// Returns `line`, which continues `job`, with a shell comment that explains its placeholders.
-pub(crate) fn with_comment(line: String, job: &Job, access_options: &str) -> String {
-    let sentences = explain_placeholders(&line, job, access_options);
+/// Returns the words that introduce `line` in a message: `text`, the explanation of any placeholders, and a colon.
+pub(crate) fn introduce(text: &str, line: &str, job: &Job, access_options: &str) -> String {
+    let sentences = explain_placeholders(line, job, access_options);
     if sentences.is_empty() {
-        line
+        format!("{text}:")
     } else {
-        format!("{line}  # {}", sentences.join("; "))
+        format!("{text} ({}):", sentences.join("; "))
     }
+}
+
+/// Whether the output files of `job` are all its state. Its line then continues it without `--resume`, which would trust
+/// the ledger even if an output is deleted later.
+fn is_continued_by_its_files(job: &Job) -> bool {
+    let record = &job.record;
+    let has_saved_stdout = || {
+        !job.read_ledger()
+            .is_ok_and(|ledger| ledger.totals().held == 0)
+    };
+    record.output().is_some()
+        && !record.keeps_ledger
+        && !record.work().has(Name::Force)
+        && !has_saved_stdout()
 }

@@ -217,3 +217,22 @@ fn the_tasks_of_a_list_that_was_cut_without_a_broker_keep_no_old_job() {
     user.worker("run --job last --resume true ::: a").expect(0);
     user.worker("jobs --delete-older-than 0 --yes").expect(0);
 }
+
+#[test]
+fn the_advised_line_of_a_job_with_outputs_still_makes_a_deleted_output() {
+    let user = User::new();
+    let name = crate::env::unique("packed");
+    let script = format!(
+        "run() {{ worker run -q {name} --output {{}}.out \"$1\" ::: a b; }}
+         run 'echo old {{}} > {{out}}'; run 'echo new {{}} > {{out}}'
+         worker run --resume {name} 2>&1 | tail -n 1"
+    );
+    let advised = user.bash(&script).stdout;
+    let advised = advised
+        .replace("-- <COMMAND>", "--changed run 'echo new {} > {out}'")
+        .replace("<INPUTS>", "a b");
+
+    user.bash(&format!("{advised} rm a.out; {advised}"))
+        .expect(0);
+    assert_eq!(user.bash("cat a.out b.out").stdout, "new a\nnew b\n");
+}

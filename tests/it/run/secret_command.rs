@@ -282,12 +282,9 @@ fn each_placeholder_in_a_log_leads_to_the_whole_command() {
     let edited = user.worker(&format!("run --resume {name}")).stderr;
     let status = user.worker(&format!("status --job {name}")).stderr;
     for log in [edited, status] {
-        let lines: Vec<&str> = log
-            .lines()
-            .filter(|line| line.contains("<COMMAND>"))
-            .collect();
-        assert!(!lines.is_empty(), "{log}");
-        assert!(lines.iter().all(|line| line.contains(&advised)), "{log}");
+        let suggested = log.matches("-- <COMMAND>").count();
+        assert!(suggested > 0, "{log}");
+        assert_eq!(log.matches(&advised).count(), suggested, "{log}");
     }
 
     let jobs = user.command(&format!("jobs --job {name}"));

@@ -7,7 +7,7 @@ pub mod choice;
 use super::broker::store_of;
 use super::destination;
 use super::store::{Job, Store};
-use super::whole_line::{whole_line, with_comment};
+use super::whole_line::{introduce, whole_line};
 use std::fs;
 use std::path::{Path, PathBuf};
 use wq_base::output::Report;
@@ -70,8 +70,8 @@ pub fn on_other_machine(job: &Job, kind: Kind) -> Fault {
 
     match whole_line(job, "", &destination::redirection(job)) {
         Some(line) if !job.record.has_succeeded() => {
-            let line = with_comment(line, job, "");
-            Fault::new(kind, text + "; to continue it on this machine:").with_commands(vec![line])
+            let text = text + "; to continue it on this machine";
+            Fault::new(kind, introduce(&text, &line, job, "")).with_commands(vec![line])
         }
         _ => Fault::new(kind, text),
     }

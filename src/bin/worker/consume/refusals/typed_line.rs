@@ -114,17 +114,17 @@ impl TypedLine {
         };
 
         let words = self.options.iter().chain(&command).chain(&self.lists);
-        let line = words.fold("worker".to_owned(), |line, word| line + " " + word);
-        if command.as_deref() == Some(PLACEHOLDER) {
-            return Some(format!("{line}  # replace {PLACEHOLDER} with your command"));
-        }
-        Some(line)
+        Some(words.fold("worker".to_owned(), |line, word| line + " " + word))
     }
 
     /// Returns the usage error `text`, followed by this corrected line. `text` must describe the correction itself,
     /// and must not quote the command, because the line may not show.
     pub fn refusal(&self, text: &str) -> Fault {
         match self.text() {
+            Some(line) if line.contains(PLACEHOLDER) => {
+                let text = format!("{text} (replace {PLACEHOLDER} with your command):");
+                Fault::new(Kind::Usage, text).with_commands(vec![line])
+            }
             Some(line) => Fault::new(Kind::Usage, format!("{text}:")).with_commands(vec![line]),
             None => Fault::new(Kind::Usage, text),
         }

@@ -106,9 +106,8 @@ pub fn join(
 
 fn not_running_fault(job: &Job, broker: &Broker) -> Fault {
     let line = broker.next_line(job, job.record.sent.is_none());
-    let line = broker.with_comment(line, job);
-    let text = format!("job {} is not running; to resume it:", job.name);
-    Fault::new(Kind::NotAccepted, text).with_commands(vec![line])
+    let text = format!("job {} is not running; to resume it", job.name);
+    broker.fault_with_line(Kind::NotAccepted, &text, line, job)
 }
 
 /// Runs this process as an added worker of `job`, until the job ends or the worker must leave. Then prints the worker's
@@ -168,8 +167,9 @@ fn work_in_rounds(
     report: &mut Report,
 ) -> anyhow::Result<JobEnd> {
     loop {
-        let resume_line = broker.with_comment(broker.next_line(&job, true), &job);
-        let sink = PrintingSink::new(&job, &options.run, resume_line, results, report)?;
+        let line = broker.next_line(&job, true);
+        let resume_advice = format!("{} {line}", broker.introduce("to resume it", &line, &job));
+        let sink = PrintingSink::new(&job, &options.run, resume_advice, results, report)?;
         match consume::run_job(&options.worker, &sink, report)? {
             JobEnd::Finished => drop(sink),
             end => return Ok(end),

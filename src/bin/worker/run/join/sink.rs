@@ -26,7 +26,7 @@ pub struct PrintingSink<'a> {
     settings: JobSettings,
     may_halt: bool,
     /// The command line that resumes the job with its input list, for use in a warning.
-    resume_line: String,
+    resume_advice: String,
     finished: Vec<Range<u64>>,
     report: Report,
     notices: (Sender<Notice>, Receiver<Notice>),
@@ -91,12 +91,12 @@ impl Results {
 }
 
 impl<'a> PrintingSink<'a> {
-    /// Creates the sink for one round of an added worker of `job`. `resume_line` is the command to suggest if the job's
+    /// Creates the sink for one round of an added worker of `job`. `resume_advice` is printed if the job's
     /// run stops before its list is sent, and `results` collects the outcomes of all rounds.
     pub fn new(
         job: &Job,
         options: &RunOptions,
-        resume_line: String,
+        resume_advice: String,
         results: &'a RefCell<Results>,
         report: &Report,
     ) -> Result<Self, Fault> {
@@ -118,7 +118,7 @@ impl<'a> PrintingSink<'a> {
                 ..options.settings(job.record.batches(), has_terminal)
             },
             may_halt: options.may_halt(),
-            resume_line,
+            resume_advice,
             finished: job.read_ledger()?.finished(),
             report: report.for_thread(Verbosity::Verbose),
             notices: unbounded(),
@@ -206,7 +206,7 @@ impl OutcomeSink for PrintingSink<'_> {
         };
 
         let until = self.lifetime.1.clone();
-        let line = self.resume_line.clone();
+        let line = self.resume_advice.clone();
         let watching = watch::start(&self.job, self.may_halt, line, until, &self.report, notify);
         if let Err(fault) = watching {
             self.report.warn_always(&fault.to_string());

@@ -34,7 +34,7 @@ pub enum Sequel {
 pub fn start(
     job: &Job,
     may_halt: bool,
-    resume_line: String,
+    resume_advice: String,
     until: WhenInterrupted,
     report: &Report,
     notify: impl Fn(Notice) + Send + 'static,
@@ -76,7 +76,7 @@ pub fn start(
                 has_warned = true;
                 report.warn_always(&format!(
                     "the run of job {} has stopped before its whole list was sent, so this worker cannot \
-                     finish the job; to resume it: {resume_line}",
+                     finish the job; {resume_advice}",
                     job.name
                 ));
             }

@@ -331,10 +331,12 @@ impl Summary<'_> {
     /// `head`, has usually closed it on purpose.
     pub fn print_for_closed_pipe(&self, report: &Report) {
         let text = match self.resume_line() {
-            Some(line) => format!(
-                "stdout was closed; to continue: {}",
-                self.broker.with_comment(line, self.job)
-            ),
+            Some(line) => {
+                let text = self
+                    .broker
+                    .introduce("stdout was closed; to continue", &line, self.job);
+                format!("{text} {line}")
+            }
             None => format!(
                 "stdout was closed before job {} had its whole list",
                 self.job.name

@@ -162,11 +162,10 @@ fn check_earlier_work(
     // The broker has no tasks for finished inputs.
     let error = finding.error();
     Err(match broker.whole_line(job) {
-        Some(line) => Fault::new(
-            error.kind,
-            format!("{error}; `--changed run` needs the job's list:"),
-        )
-        .with_commands(vec![line]),
+        Some(line) => {
+            let text = format!("{error}; `--changed run` needs the job's list");
+            broker.fault_with_line(error.kind, &text, line, job)
+        }
         None => error,
     })
 }
@@ -278,12 +277,12 @@ fn announce(job: &Job, work: &Work, report: &Report) {
 
 fn warn_about_changed_list(job: &Job, broker: &Broker, report: &Report) {
     if let Some((file, line)) = changed_list(job, broker) {
-        let line = broker.with_comment(line, job);
-        report.warn_always(&format!(
-            "{} has changed, but job {} keeps its earlier list; to use the new list: {line}",
+        let text = format!(
+            "{} has changed, but job {} keeps its earlier list; to use the new list",
             file.display(),
             job.name
-        ));
+        );
+        report.warn_always(&format!("{} {line}", broker.introduce(&text, &line, job)));
     }
 }
 
@@ -348,7 +347,7 @@ fn conclude_without_queue(job: &Job, broker: &Broker, report: &Report) -> Result
     let text = format!("the queue of job `{}` is gone", job.name);
     Ok(match broker.whole_line(job) {
         Some(line) => {
-            Fault::new(Kind::Queue, text + "; to run what is left:").with_commands(vec![line])
+            broker.fault_with_line(Kind::Queue, &(text + "; to run what is left"), line, job)
         }
         None => Fault::new(Kind::Queue, text),
     })
