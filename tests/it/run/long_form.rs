@@ -320,7 +320,7 @@ fn the_short_form_warns_about_a_list_that_has_changed() {
         .lines()
         .next()
         .unwrap()
-        .split_once("new list: ")
+        .split_once(" shows): ")
         .unwrap();
     let line = line.replace("<COMMAND>", "echo");
     assert_eq!(user.bash(&line).expect(0).stdout, "b\n");

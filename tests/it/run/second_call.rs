@@ -263,7 +263,7 @@ $ (worker run -I {} echo {name} < list; worker run 'echo {} | grep -v {name}' < 
 $ worker run --quiet true {name} < list 2>&1 | wc -c
 0
 $ worker run echo ::: a --dry-run 2>&1
-error: …put the option before the command:
+error: …put the option before the command (replace <COMMAND> with your command):
 [exit 2]
 $ for words in retry failed list 'broker start'; do worker $words; done 2>&1 | grep tip
 …`worker run --resume`…
