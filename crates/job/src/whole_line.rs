@@ -30,7 +30,7 @@ pub(crate) fn whole_line(job: &Job, access_options: &str, redirection: &str) -> 
     } else {
         String::new()
     };
-    let resume = if is_continued_by_its_files(job) {
+    let resume = if has_ended_with_outdated_outputs(job) {
         ""
     } else {
         " --resume"
@@ -81,16 +81,12 @@ pub(crate) fn introduce(text: &str, line: &str, job: &Job, access_options: &str)
     }
 }
 
-/// Whether the output files of `job` are all its state. Its line then continues it without `--resume`, which would trust
-/// the ledger even if an output is deleted later.
-fn is_continued_by_its_files(job: &Job) -> bool {
-    let record = &job.record;
-    let has_saved_stdout = || {
-        !job.read_ledger()
-            .is_ok_and(|ledger| ledger.totals().held == 0)
+/// Whether `job` has ended, and its line has found outdated outputs. That line is repeated without `--resume`, which would
+/// trust the ledger even if an output is deleted later. An open job needs `--resume` for its queue and its job log.
+fn has_ended_with_outdated_outputs(job: &Job) -> bool {
+    let has_outdated_outputs = || {
+        job.read_ledger()
+            .is_ok_and(|ledger| ledger.totals().inputs.outdated > 0)
     };
-    record.output().is_some()
-        && !record.keeps_ledger
-        && !record.work().has(Name::Force)
-        && !has_saved_stdout()
+    job.record.has_succeeded() && !job.record.keeps_ledger && has_outdated_outputs()
 }

@@ -236,3 +236,27 @@ fn the_advised_line_of_a_job_with_outputs_still_makes_a_deleted_output() {
         .expect(0);
     assert_eq!(user.bash("cat a.out b.out").stdout, "new a\nnew b\n");
 }
+
+#[test]
+fn the_advised_line_closes_an_incomplete_job_with_outputs_and_continues_its_log() {
+    let user = User::new();
+    let interrupted = user.bash(
+        r#"mkfifo pipe; exec 4<> pipe; echo a >&4
+           "$0" run --joblog log --output {}.out 'echo {} > {out}' < pipe 4>&- & run=$!
+           until [ -e a.out ]; do sleep 0.05; done; kill $run; wait $run"#,
+    );
+    let advice = interrupted.expect(75).stderr;
+    let line = advice.lines().find(|line| line.starts_with("  worker run"));
+    let line = line
+        .expect(&advice)
+        .replace("<COMMAND>", "'echo {} > {out}'")
+        .replace("<LIST>", "list");
+
+    user.write("list", "a\nb\n");
+    user.bash(&format!("{line} < list")).expect(0);
+
+    let states: Vec<_> = user.jobs().iter().map(|job| job["state"].clone()).collect();
+    assert_eq!(states, ["done"]);
+    assert_eq!(user.bash("cat a.out b.out").stdout, "a\nb\n");
+    assert_eq!(user.bash("grep -c . log").stdout, "3\n");
+}

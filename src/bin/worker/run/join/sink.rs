@@ -25,7 +25,7 @@ pub struct PrintingSink<'a> {
     job: Job,
     settings: JobSettings,
     may_halt: bool,
-    /// The command line that resumes the job with its input list, for use in a warning.
+    /// How to resume the job with its input list, for use in a warning.
     resume_advice: String,
     finished: Vec<Range<u64>>,
     report: Report,
