@@ -128,3 +128,83 @@ fn a_small_terminal_shows_the_failed_job_with_its_directory_and_command() {
     assert_eq!(piped.lines().count(), 12, "{piped}");
     assert!(piped.contains(" END"), "{piped}");
 }
+
+#[test]
+fn a_refused_call_leaves_its_job_outdated_until_the_line_succeeds() {
+    let user = User::new();
+    let call = |value: &str, options: &str| {
+        let line = format!("RATE={value} worker run --resume {options} 'echo $RATE {{}}' ::: a b");
+        user.bash(&line)
+    };
+    let state = || user.jobs()[0]["state"].clone();
+    call("1", "").expect(0);
+
+    call("2", "--dry-run").expect(1);
+    assert_eq!(state(), "done");
+
+    call("2", "").expect(1).says("nothing has run");
+    assert_eq!(state(), "outdated");
+
+    call("1", "").expect(0);
+    assert_eq!(state(), "done");
+
+    call("2", "").expect(1);
+    let repeated = call("2", "--changed run -k").expect(0);
+    assert_eq!(repeated.stdout, "2 a\n2 b\n");
+    assert_eq!(state(), "done");
+}
+
+#[test]
+fn a_paused_job_is_pointed_out() {
+    let user = User::new();
+    user.write("hold", HOLD);
+    let running = env::spawn(user.command("run -j 2 sh hold ::: 1 2 3"));
+    await_two_commands(&user);
+    let name = user.latest_name();
+
+    user.worker(&format!("pause --job {name}")).expect(0);
+    let paused = user.worker("jobs").expect(0);
+    user.worker(&format!("resume --job {name}")).expect(0);
+    let resumed = user.worker("jobs").expect(0);
+    user.write("go", "");
+    running.ended().expect(0);
+
+    paused.says(&format!("job {name} is paused"));
+    assert!(!resumed.stderr.contains("paused"), "{}", resumed.stderr);
+}
+
+#[test]
+fn a_long_name_stands_whole_above_its_row() {
+    let user = User::new();
+    let name = format!("nightly-import-of-the-orders-{}", std::process::id());
+    user.worker(&format!("run -q {name} true ::: a")).expect(0);
+    user.worker("run true ::: a b").expect(0);
+
+    let screen = Terminal::run(&user.command("jobs"), 80, 24).ended().1;
+    let lines: Vec<&str> = screen.lines().collect();
+
+    assert!(lines[0].ends_with("DIRECTORY"), "{screen}");
+    assert!(lines[1].starts_with("true-"), "{screen}");
+    assert_eq!(lines[2], name, "{screen}");
+    assert_eq!(lines[3].find(" done "), lines[1].find(" done "), "{screen}");
+    assert!(lines[3].ends_with("/work"), "{screen}");
+}
+
+#[test]
+fn the_task_of_a_paused_worker_counts_after_the_run_has_stopped() {
+    let user = User::new();
+    user.write("hold", HOLD);
+    let run = env::spawn(user.command("run -j 1 --grace 1ms sh hold ::: 1 2 3"));
+    env::wait_for("a command", || user.path("began1").exists().then_some(()));
+    let name = user.latest_name();
+    let added = env::spawn(user.command(&format!("--job {name} -j 1")));
+    await_two_commands(&user);
+
+    user.worker(&format!("pause --job {name}")).expect(0);
+    run.stopped().expect(75);
+    let jobs = user.jobs();
+    user.write("go", "");
+    added.stopped();
+
+    assert_eq!(jobs[0]["running"], 1, "{jobs:?}");
+}

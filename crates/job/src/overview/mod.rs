@@ -18,7 +18,7 @@ use crate::cleanup::crowding::extent_of_deletion;
 use crate::cleanup::delete::delete_jobs;
 use crate::progress::other_workers::ArgumentCheck;
 use crate::store::Job;
-use notes::{note_causes, note_old_jobs, note_stopped_jobs};
+use notes::{note_causes, note_old_jobs, note_paused_jobs, note_stopped_jobs};
 use other_queues::{OtherQueue, other_queues, queue_names};
 use rows::{Row, with_figures};
 use std::ffi::OsStr;
@@ -96,6 +96,7 @@ pub fn run(
 
     note_other_jobs(listing.jobs.len(), config.url, report)?;
     note_causes(&listing.jobs, broker, report);
+    note_paused_jobs(&listing.jobs, broker, connector, report)?;
     note_stopped_jobs(&listing.jobs, broker, connector, report);
     note_old_jobs(&listing.jobs, broker, report);
 

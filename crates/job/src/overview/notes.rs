@@ -101,6 +101,27 @@ pub(super) fn note_causes(jobs: &[Row], broker: &Broker, report: &Report) {
     }
 }
 
+/// Warns of each running job that is paused, which its row does not show.
+pub(super) fn note_paused_jobs(
+    jobs: &[Row],
+    broker: &Broker,
+    connector: &Connector,
+    report: &Report,
+) -> Result<(), Fault> {
+    let is_running = |row: &&Row| row.figures.state == JobStatus::Running && row.has_queue;
+    let running: Vec<&Row> = jobs.iter().filter(is_running).collect();
+    if running.is_empty() {
+        return Ok(());
+    }
+
+    with_connection(connector, report, |connection| {
+        for row in &running {
+            next_step::warn_if_paused(&row.job, broker, connection, report);
+        }
+        Ok(())
+    })
+}
+
 pub(super) fn note_old_jobs(jobs: &[Row], broker: &Broker, report: &Report) {
     let is_old = |row: &Row| row.job.record.age() > OLD && row.figures.state != JobStatus::Running;
     if !jobs.iter().any(is_old) {

@@ -1,7 +1,7 @@
 //! Finds the broker's work queues that belong to no job.
 
 use super::rows::Row;
-use super::running::Delivered;
+use super::running::{Delivered, has_workers};
 use crate::broker::Broker;
 use std::collections::BTreeSet;
 use wq_admin::management::{Address, Management};
@@ -11,7 +11,7 @@ use wq_base::output::Report;
 use wq_base::{Fault, Kind, interruptible};
 use wq_observer::observe::Leftovers;
 use wq_private_broker as private;
-use wq_queue::queues::{Auxiliary, QueueName, inspect_briefly};
+use wq_queue::queues::{Auxiliary, QueueName};
 
 /// A work queue that belongs to no job.
 pub(super) struct OtherQueue {
@@ -94,9 +94,8 @@ fn count(name: QueueName, connection: &mut Connection) -> Result<Option<OtherQue
         return Ok(None);
     };
 
-    // A paused or stopping worker runs tasks without consuming, and an application's consumer never replies.
-    let roster = inspect_briefly(connection, &Auxiliary::Roster.name(&name));
-    let has_workers = matches!(roster, Ok(Some(roster)) if roster.consumers > 0);
+    // An application's consumer never replies.
+    let has_workers = has_workers(&name, connection);
     let delivered = if leftovers.consumers > 0 {
         Delivered::UNKNOWN
     } else {

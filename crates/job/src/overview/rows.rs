@@ -1,6 +1,6 @@
 //! Works out the figures of the listed jobs, from their ledgers and their queues.
 
-use super::running::Delivered;
+use super::running::{Delivered, has_workers};
 use crate::broker::admin_config;
 use crate::cleanup::prune::is_pruned;
 use crate::progress::figures::{Figures, Progress};
@@ -83,11 +83,21 @@ pub(super) fn row_of(
     } else {
         Progress::Stopped
     };
+    let figures = Figures::new(&job.record, ledger.totals(), leftovers, progress);
+
+    // An added worker outlives the job's run.
+    let may_have_tasks = figures.left + figures.discarded > 0;
+    let running = if may_have_tasks && has_workers(&job.name, connection) {
+        Count::AtLeast(0)
+    } else {
+        running_before_asking(progress, leftovers)
+    };
+
     Ok(Some(Row {
         job: job.clone(),
-        figures: Figures::new(&job.record, ledger.totals(), leftovers, progress),
+        figures,
         has_queue: true,
-        running: running_before_asking(progress, leftovers),
+        running,
     }))
 }
 

@@ -1,11 +1,12 @@
 //! Asks the workers of a queue which tasks they hold, because the broker does not count those.
 
 use std::time::Duration;
+use wq_amqp::Connection;
 use wq_amqp::connector::Connector;
 use wq_base::concurrently;
 use wq_observer::observe::{Count, Snapshot};
 use wq_observer::requests::{Client, WorkerRequest};
-use wq_queue::queues::QueueName;
+use wq_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
 /// How long to wait for a consumer that is not known to be a worker.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(600);
@@ -70,4 +71,10 @@ impl Delivered {
     pub(super) fn total(self) -> u64 {
         self.running.minimum() + self.waiting
     }
+}
+
+/// Whether a worker of `queue` listens for requests. A paused or stopping worker does so, although it has stopped consuming.
+pub(super) fn has_workers(queue: &QueueName, connection: &mut Connection) -> bool {
+    let roster = inspect_briefly(connection, &Auxiliary::Roster.name(queue));
+    matches!(roster, Ok(Some(roster)) if roster.consumers > 0)
 }

@@ -22,6 +22,9 @@ const RESERVED_LINES: usize = 10;
 /// The width from which a terminal has room for the start of each command beside the other columns.
 const WIDE_TERMINAL: usize = 110;
 
+/// The width that the columns beside the name need in a narrow terminal, with counts of up to five digits.
+const WIDTH_BESIDE_NAME: usize = 62;
+
 const INDENT: &str = "    ";
 
 /// How much a terminal shows. A pipe or a file always gets everything.
@@ -43,6 +46,7 @@ enum Urgency {
 }
 
 /// One row of the table.
+#[derive(Clone)]
 struct Entry {
     urgency: Urgency,
     name: String,
@@ -181,7 +185,7 @@ fn abbreviated(directory: PathBuf, home: Option<&Path>) -> String {
     escape(shown.as_os_str().as_encoded_bytes())
 }
 
-/// Returns the lines of the table. If `width` leaves no room for the commands, they go below their rows.
+/// Returns the lines of the table, in the layout that suits `width`.
 fn layout(entries: &[Entry], width: usize, extent: Extent) -> Vec<String> {
     let uncut = render(entries, Column::Text(0), usize::MAX);
     if uncut.iter().all(|line| columns::fits(line, width)) {
@@ -190,10 +194,28 @@ fn layout(entries: &[Entry], width: usize, extent: Extent) -> Vec<String> {
     if extent == Extent::Brief && width >= WIDE_TERMINAL {
         return render(entries, Column::Text(12), width);
     }
+    stacked(entries, width, extent)
+}
 
-    let mut rows = render(entries, Column::Hidden, width).into_iter();
+/// Returns the lines of a narrow table, in which each command stands below its row. A name that would make the table too
+/// wide stands above its row, because other subcommands need it whole.
+fn stacked(entries: &[Entry], width: usize, extent: Extent) -> Vec<String> {
+    let with_all_names = render(entries, Column::Hidden, width);
+    let is_too_wide = !with_all_names.iter().all(|row| columns::fits(row, width));
+    let room = width.saturating_sub(WIDTH_BESIDE_NAME);
+    let has_long_name = |entry: &Entry| is_too_wide && !columns::fits(&entry.name, room);
+
+    let mut shortened = entries.to_vec();
+    for entry in shortened.iter_mut().filter(|entry| has_long_name(entry)) {
+        entry.name.clear();
+    }
+
+    let mut rows = render(&shortened, Column::Hidden, width).into_iter();
     let mut lines = Vec::from_iter(rows.next());
     for (row, entry) in rows.zip(entries) {
+        if has_long_name(entry) {
+            lines.push(escape(entry.name.as_bytes()));
+        }
         lines.push(row);
         lines.extend(command_line(entry, width, extent));
     }

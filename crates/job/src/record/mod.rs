@@ -70,6 +70,9 @@ pub struct Record {
     /// How many inputs of the latest list have succeeded, but are outdated because their files have changed since.
     #[serde(default)]
     pub changed_inputs: u64,
+    /// Whether the latest call of the job's line has run nothing, because the job's earlier work was outdated.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_refused: bool,
     /// Whether this job was started from within a task of another job.
     #[serde(default)]
     pub is_nested: bool,

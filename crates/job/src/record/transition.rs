@@ -32,6 +32,8 @@ pub enum Transition {
     ListSent(u64),
     /// This many inputs of the list are outdated, because their files have changed since they succeeded.
     ChangesFound(u64),
+    /// A call with a list has stopped before anything ran, because the job's earlier work is outdated.
+    CallRefused,
     /// The user has accepted what the job has done with other values of its variables.
     VariablesAccepted(Needs),
     /// `--resume COMMAND` gives the job a new input list, which is still to be sent. The value is a job record built
@@ -106,10 +108,12 @@ impl Record {
             Transition::Started { stdout } => {
                 self.stop_reason = Some(NO_CONCLUSION.to_owned());
                 self.stdout = stdout;
+                self.is_refused = false;
             }
             Transition::StdoutAbandoned => self.stdout = None,
             Transition::ListSent(inputs) => self.sent = Some(inputs),
             Transition::ChangesFound(inputs) => self.changed_inputs = inputs,
+            Transition::CallRefused => self.is_refused = true,
             Transition::VariablesAccepted(needs) => self.needs = needs,
             Transition::ListReplaced(line) => {
                 self.replace_with_line(*line);

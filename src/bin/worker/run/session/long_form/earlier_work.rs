@@ -9,6 +9,7 @@ use wq_base::outdated::{Cause, Resolution};
 use wq_base::output::Report;
 use wq_base::{Fault, Kind};
 use wq_job::progress::other_jobs::{memberships, merge};
+use wq_job::record::transition::Transition;
 use wq_job::store::Job;
 use wq_ledger::matching::{Digest, Grouping, digest_of};
 use wq_ledger::merging::Verdicts;
@@ -113,15 +114,21 @@ impl Call<'_> {
         let work = &self.plan.work;
         let would_find_outputs =
             work.has(Name::Output) && !work.has(Name::Force) && finding.cause != Cause::JobCommand;
-        match finding.cause.resolve(self.plan.args.worker.command.changed) {
-            Resolution::Undecided => Err(finding.error()),
-            Resolution::Accept => Ok(false),
-            Resolution::Run if would_find_outputs => Err(Fault::new(
+        let refusal = match finding.cause.resolve(self.plan.args.worker.command.changed) {
+            Resolution::Undecided => finding.error(),
+            Resolution::Accept => return Ok(false),
+            Resolution::Run if would_find_outputs => Fault::new(
                 Kind::Other,
                 "the job's inputs are outdated, but their outputs count as up to date; to make them again, add --force",
-            )),
-            Resolution::Run => Ok(true),
+            ),
+            Resolution::Run => return Ok(true),
+        };
+
+        // Only `worker jobs` reads the mark, so a failure to save it must not hide the refusal.
+        if !self.request.is_dry_run {
+            let _ = job.clone().advance(Transition::CallRefused);
         }
+        Err(refusal)
     }
 }
 
