@@ -55,6 +55,7 @@ const JOIN_FINGERPRINTS: [u128; 4] = [
 const FIRST_ENTRY_END: u64 = 244;
 
 /// Commands that print the ID of a boot.
+#[cfg(target_os = "linux")]
 const THIS_BOOT: &str = "cat /proc/sys/kernel/random/boot_id";
 pub(super) const EARLIER_BOOT: &str = "echo earlier";
 
@@ -86,6 +87,7 @@ pub(super) fn checkpoint(
 }
 
 /// The list was `x y z w`. The run was killed during `w`, and its checkpoint covers only `x`.
+#[cfg_attr(not(target_os = "linux"), expect(dead_code))]
 fn killed_job(boot: &str, output: &str) -> (User, Admin) {
     let headers = json!({ "task-run": "argument" });
     let admin = stored(&json!({
