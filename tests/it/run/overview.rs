@@ -83,7 +83,12 @@ fn a_queue_shows_its_running_tasks_even_in_a_pause() {
         let row = rows.iter().find_map(|row| row.strip_prefix(queue.as_str()));
         row.map(|row| row.trim().to_owned())
     };
-    assert_eq!(counts().as_deref(), Some("3 2"));
+
+    // A worker may start its first tasks before it listens for requests.
+    let known = env::wait_for("the worker to listen", || {
+        counts().filter(|counts| counts != "1+ ?")
+    });
+    assert_eq!(known, "3 2");
 
     user.worker(&format!("pause -q {queue}")).expect(0);
     assert_eq!(counts().as_deref(), Some("3 2"));
