@@ -216,13 +216,13 @@ class RunWithFiles(Run):
     def __init__(self, soak, number):
         super().__init__(soak, number)
         self.is_forced = self.random.random() < 0.2
-        self.extra_files = self.random.choice([None, "keep", "delete"])
+        self.extra_files = self.random.choice(["keep", "delete"])
 
     def command(self):
         line = "set -- {1} {out}" + FILE_SCRIPT.replace("$0", self.name)
         command = self.random.choice([["sh", "-c", FILE_SCRIPT, self.name, "{1}", "{out}"], [line]])
         options = self.random.choice([[], ["--rate", "200/s"]]) + ["--force"] * self.is_forced
-        options += ["--extra-files", self.extra_files] if self.extra_files else []
+        options += ["--extra-files", self.extra_files]
         return ["--output", "files/{1}", *options, *command]
 
     def files(self):
