@@ -28,6 +28,8 @@ use wq_files::transfer::{FilePacket, HostFiles};
 /// stderr could hang, because a `ProxyCommand` may keep it open.
 const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
 
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
 /// The maximum number of packets from the broker that are queued for a slow ssh connection. Further data stays in the
 /// sockets.
 const PACKETS_IN_FLIGHT: usize = 16;
@@ -389,7 +391,9 @@ impl Link {
         // ssh exits with `SSH_ERROR` for its own errors. Any other code comes from the shell on the host, and the last
         // line may then be the server's banner.
         if !self.has_logged_in
-            && let Some(code) = self.exit_code().filter(|code| *code != SSH_ERROR)
+            && let Some(code) = self
+                .await_exit_code(deadline)
+                .filter(|code| *code != SSH_ERROR)
         {
             let quote = lines
                 .last()
@@ -406,6 +410,17 @@ impl Link {
             line.trim_end_matches('.')
         });
         Failure::transient(text.to_owned())
+    }
+
+    /// Waits until `deadline` for the exit code of the session's process, which closes its streams before it exits.
+    fn await_exit_code(&self, deadline: Instant) -> Option<i32> {
+        loop {
+            let code = self.exit_code();
+            if code.is_some() || Instant::now() >= deadline {
+                return code;
+            }
+            std::thread::sleep(EXIT_POLL_INTERVAL);
+        }
     }
 
     /// Returns the exit code of the session's process, if it has exited. The process is not reaped, so that its

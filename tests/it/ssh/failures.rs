@@ -171,6 +171,21 @@ fn a_banner_is_not_the_cause_of_a_failure() {
 
 #[test]
 #[ignore = "needs sshd"]
+fn a_banner_is_not_the_cause_if_ssh_exits_after_closing_its_streams() {
+    let Some(hosts) = Hosts::new(&[]) else {
+        return;
+    };
+    let ssh = "#!/bin/sh
+        [ \"$1\" != -G ] || exit
+        echo 'Permission denied (to strangers)' >&2; exec <&- >&- 2>&-; sleep 0.1; exit 1";
+    hosts.write("bin/ssh", ssh);
+
+    let ended = hosts.launch("-S closed", "true").ended().expect(69);
+    ended.says("the login has ended with exit code 1");
+}
+
+#[test]
+#[ignore = "needs sshd"]
 fn a_cut_connection_costs_no_task_and_the_host_returns() {
     let Some((hosts, mut launcher)) = busy("--until-done --heartbeat 10m") else {
         return;
