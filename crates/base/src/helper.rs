@@ -24,6 +24,9 @@ pub enum Role {
     /// Runs a program that is killed when its parent process dies.
     #[strum(serialize = "--internal-dependent")]
     Dependent,
+    /// Ends a shell line in which a command has failed before a pipe. The line's own shell code starts this helper.
+    #[strum(serialize = "--internal-end-script")]
+    EndScript,
     /// Keeps the remote workers' broker connections open if `worker -S` is killed, so that the broker does not requeue
     /// tasks that are still running.
     #[strum(serialize = "--internal-keeper")]

@@ -4,9 +4,12 @@ use crate::environment::variable;
 use crate::lookup::functions_in;
 use crate::{ExitStatus, Outcome};
 use rustix::process::Signal;
+use std::env;
 use std::ffi::{CString, OsStr};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
-use wq_template::{Dialect, Line, Variable, guard, take_pipe_failure};
+use wq_template::{
+    Dialect, EXECUTABLE_VARIABLE, Line, UNNAMED_PIPE_FAILURE, Variable, guard, take_pipe_failure,
+};
 
 /// The signal with which a guard ends the shells of its script.
 pub(super) const GUARD_SIGNAL: Signal = Signal::VTALARM;
@@ -26,7 +29,7 @@ impl Guards {
         }
 
         let functions = named_functions(&line.without_placeholders(), dialect);
-        Self::InLine(to_c_strings(&line.guard(&functions, dialect)))
+        Self::InLine(environment(&line.guard(&functions, dialect)))
     }
 
     /// Prepares a task whose shell has the arguments `words`. Returns the environment variables that its guards need.
@@ -44,7 +47,7 @@ impl Guards {
             && let Ok(text) = CString::new(guarded.text)
         {
             *script = text;
-            return to_c_strings(&guarded.variables);
+            return environment(&guarded.variables);
         }
         Vec::new()
     }
@@ -52,8 +55,20 @@ impl Guards {
 
 /// If a guard has ended the shell line, replaces its signal in `outcome` by the cause.
 pub(super) fn explain(outcome: &mut Outcome) {
-    if outcome.status == ExitStatus::Signal(GUARD_SIGNAL.as_raw()) {
-        outcome.status = ExitStatus::Refused(take_pipe_failure(&mut outcome.stderr));
+    let ExitStatus::Signal(signal) = outcome.status else {
+        return;
+    };
+
+    let cause = if signal == GUARD_SIGNAL.as_raw() {
+        take_pipe_failure(&mut outcome.stderr).or_else(|| Some(UNNAMED_PIPE_FAILURE.to_owned()))
+    } else if signal == Signal::KILL.as_raw() {
+        // The shell may have replaced itself with a program.
+        take_pipe_failure(&mut outcome.stderr)
+    } else {
+        None
+    };
+    if let Some(cause) = cause {
+        outcome.status = ExitStatus::Refused(cause);
     }
 }
 
@@ -68,9 +83,17 @@ fn named_functions(script: &[u8], dialect: Dialect) -> Vec<Variable> {
         .collect()
 }
 
-fn to_c_strings(variables: &[Variable]) -> Vec<CString> {
-    let variables = variables.iter();
-    variables
+/// Returns the `variables` of a guarded script, and the path with which its guards start the worker as their helper.
+fn environment(variables: &[Variable]) -> Vec<CString> {
+    let mut environment: Vec<CString> = variables
+        .iter()
         .map(|(name, value)| variable(name, OsStr::from_bytes(value)))
-        .collect()
+        .collect();
+
+    if !environment.is_empty()
+        && let Ok(path) = env::current_exe()
+    {
+        environment.push(variable(EXECUTABLE_VARIABLE, path));
+    }
+    environment
 }

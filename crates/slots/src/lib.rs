@@ -46,6 +46,7 @@ pub use forwarding::{LogDir, OutputPlan};
 pub use lookup::{exported_function, find_program, functions_in};
 pub use moment::Moment;
 pub use outbox::{Outbox, SlotMessage};
+pub use process::script::end_script;
 pub use process::suspension::Suspension;
 pub use process::watchdog::run_if_watchdog;
 pub use run_output::{CommandOutput, Lines, OutputStream, RunOutput};

@@ -46,6 +46,7 @@ pub(super) struct Shared {
     pub outbox: Outbox,
     has_replied: AtomicBool,
     has_read_stdin: AtomicBool,
+    has_left_daemon: AtomicBool,
     /// How often each warning has applied.
     warnings: Mutex<HashMap<&'static str, u64>>,
 }
@@ -62,6 +63,7 @@ impl Shared {
             outbox,
             has_replied: AtomicBool::new(false),
             has_read_stdin: AtomicBool::new(false),
+            has_left_daemon: AtomicBool::new(false),
             warnings: Mutex::default(),
         }
     }
@@ -137,10 +139,6 @@ impl Slot {
         }
     }
 
-    pub(crate) fn has_warned(&self, text: &'static str) -> bool {
-        lock(&self.shared.warnings).contains_key(text)
-    }
-
     /// Whether the warning with this `text` or key applies for the first time.
     pub(crate) fn is_new_warning(&self, text: &'static str) -> bool {
         self.shared.count_warning(text) == 1
@@ -172,6 +170,15 @@ impl Slot {
 
     pub(crate) fn record_stdin_read(&self) {
         self.shared.has_read_stdin.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the command has ever left a process that keeps only its stderr open, in any slot of this worker.
+    pub(crate) fn command_has_left_daemon(&self) -> bool {
+        self.shared.has_left_daemon.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn record_daemon(&self) {
+        self.shared.has_left_daemon.store(true, Ordering::Relaxed);
     }
 
     /// Creates the collector for the output of the task `job`.

@@ -32,7 +32,10 @@ pub use display::CommandDisplay;
 pub use expand::Arguments;
 pub use group::{group_mistake, inline_script_mistake, parameter_mistake};
 pub use hints::{literal_placeholder_hints, log_dir_hint};
-pub use line::{Dialect, Evaluation, GuardedScript, Line, Variable, guard, take_pipe_failure};
+pub use line::{
+    Dialect, EXECUTABLE_VARIABLE, Evaluation, GuardedScript, Line, UNNAMED_PIPE_FAILURE, Variable,
+    guard, is_guarded, take_pipe_failure,
+};
 pub use literal::{
     has_placeholder_in_name, literal_first_value, negative_position, writes_to_literal_out,
 };

@@ -33,6 +33,9 @@ mod shell;
 /// Failures before a pipe, and the processes that a shell line leaves.
 mod pipes;
 
+/// Background processes that outlive their command.
+mod leftovers;
+
 /// `--halt`, and what the end says about failures.
 mod halting;
 

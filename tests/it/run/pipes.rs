@@ -42,11 +42,67 @@ fn no_further_command_starts_in_any_subshell() {
         "./fail | sort > out & while :; do (until [ -s out ]; do sleep 0.01; done; rm {}) & sleep 0.005; done",
         "(./fail | ./fail | ./fail | cat; rm {}); rm {}",
         "{ ./fail | cat; } 2>/dev/null; rm {}",
+        "seq 999999 | tee >(cat > missing/copy) | gzip > out && rm {}",
     ] {
         let run = format!("rm -f out; worker run --retries 0 --ok-exit 3 '{line}' ::: data");
         user.bash(&run).expect(1).says("has failed before a pipe");
         assert!(user.path("data").exists(), "{line}");
     }
+}
+
+#[test]
+fn a_failure_in_a_substitution_names_a_way_out_that_works() {
+    let user = user();
+
+    user.bash("worker run 'sort <(./fail {}) > out && rm {}' ::: data")
+        .expect(1)
+        .says("`./fail` has failed in <(...), with exit code 3 (if that is harmless, write: <(… || true))");
+    assert!(user.path("data").exists());
+
+    user.bash("worker run 'sort <(./fail {} || true) > out' ::: data")
+        .expect(0);
+    assert_eq!(fs::read_to_string(user.path("out")).unwrap(), "half\n");
+}
+
+#[test]
+fn the_last_program_cannot_ignore_a_guard() {
+    let user = user();
+    user.write(
+        "copy",
+        "trap '' VTALRM; touch started; cat \"$1\" > \"$2\"\n",
+    );
+
+    for start in ["", "exec "] {
+        let producer = "until [ -e started ]; do sleep 0.01; done; ./fail";
+        let run = format!(
+            "rm -f started; worker run --output {{}}.out '{start}sh copy <({producer}) {{out}} # {{}}' ::: data"
+        );
+
+        user.bash(&run)
+            .expect(1)
+            .says("has failed in <(...), with exit code 3 (if that");
+        assert!(!user.path("data.out").exists(), "{start}");
+    }
+}
+
+#[test]
+fn an_exit_trap_can_wait_and_clean_up_after_a_guard() {
+    let user = user();
+    let line = r#"trap "wait; (touch cleaned)" EXIT; ./fail {} | cat & wait; rm {}"#;
+
+    user.bash(&format!("worker run '{line}' ::: data"))
+        .expect(1);
+    assert!(user.path("cleaned").exists() && user.path("data").exists());
+}
+
+#[test]
+fn a_group_has_its_guards_too() {
+    let user = user();
+    user.bash("worker run -n 2 'cat <(grep x {}) | wc -l' ::: data data")
+        .expect(0);
+    user.bash("worker run -n 2 'cat <(grep x {}) | wc -l' ::: data missing")
+        .expect(1)
+        .says("`grep` has failed in <(...), with exit code 2");
 }
 
 #[test]

@@ -53,25 +53,6 @@ fn output_is_read_until_its_pipe_closes() {
 }
 
 #[test]
-fn a_process_that_stays_is_awaited_only_once() {
-    let user = User::new();
-    let line =
-        "'{ until [ -e go ]; do sleep 0.02; done; } & [ {} = a ] || { sleep 0.7; echo late; } &'";
-    let ended = user
-        .bash(&format!(
-            "worker run --quiet -j 1 {line} ::: a b c; touch go"
-        ))
-        .expect(0);
-    assert_eq!(
-        (
-            &*ended.stdout,
-            ended.stderr.matches("output is dropped").count()
-        ),
-        ("", 1)
-    );
-}
-
-#[test]
 #[ignore = "real time"]
 fn a_plain_worker_only_warns_about_a_process_that_stays() {
     let queue = env::Admin::new(env::shared(), "late");

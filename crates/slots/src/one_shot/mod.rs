@@ -1,5 +1,6 @@
-//! Runs one `process` per task, and judges its input and its end.
+//! Runs one `process` per task, and judges its input, its end and its `leftovers`.
 
+mod leftovers;
 mod process;
 
 use crate::command::Paths;

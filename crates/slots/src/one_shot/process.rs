@@ -1,11 +1,11 @@
 //! Starts the process of an attempt, feeds it, and reads its output until it has ended.
 
 use super::SHORT_READ_DELAY;
+use super::leftovers::Leftovers;
 use crate::command::Paths;
 use crate::forwarding::Capture;
 use crate::process::child::{Child, SPAWN_TIME, Stdin};
 use crate::process::deadline::Deadline;
-use crate::process::session;
 use crate::slot::Slot;
 use crate::{DeliveredTask, ExitStatus, remaining};
 use rustix::event::PollFlags;
@@ -16,16 +16,6 @@ use wq_template::Input;
 
 /// The interval between attempts to buffer output while the disk is full.
 const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
-
-/// How long `worker run` waits, after a command has exited, for output from the command's background processes. If this
-/// timeout expires once, the worker warns, and waits only briefly after later commands.
-const LATE_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
-
-const LATE_OUTPUT: &str = "a command has left a process running in the background, whose later output is dropped; end \
-    the command with `wait`, or redirect that process's output";
-
-const NEEDLESS_WAIT: &str = "a command has left a process running in the background, which delays the worker by up to \
-    a second; to avoid the wait, redirect that process's stdout and stderr";
 
 /// What the process of an attempt needs.
 pub(super) struct Process<'a, 'capture> {
@@ -57,10 +47,14 @@ impl Process<'_, '_> {
 
         let (first, second) = inputs.split_at(inputs.len() / 2);
         let end = self.run_in_parts(first)?;
-        if end.status != ExitStatus::Exit(0) && !self.slot.command().is_ok_exit(&end.status) {
+        if !self.is_success(&end.status) {
             return Ok(end);
         }
         self.run_in_parts(second)
+    }
+
+    fn is_success(&self, status: &ExitStatus) -> bool {
+        *status == ExitStatus::Exit(0) || self.slot.command().is_ok_exit(status)
     }
 
     /// Starts the command for `inputs`, writes the task's body to its stdin, collects its output and reaps it.
@@ -102,10 +96,26 @@ impl Process<'_, '_> {
         }
 
         let status = child.reap(slot.control());
-        read_late_output(slot, child, buffer, capture);
+        let mut status = timed_out.unwrap_or(status);
+
+        let leftovers = Leftovers {
+            slot,
+            child,
+            started,
+            staged: paths.staged,
+            buffer,
+            capture,
+        };
+        let unfinished = leftovers.settle();
+        if let Some(reason) = unfinished
+            && self.is_success(&status)
+        {
+            status = ExitStatus::Impossible(reason.to_owned());
+        }
+
         Ok(ProcessEnd {
             pid,
-            status: timed_out.unwrap_or(status),
+            status,
             written,
             unread,
         })
@@ -224,77 +234,15 @@ fn exchange_until_exit(
 }
 
 /// Reads the output of the processes that an exited command has left, or waits briefly if there is none.
-fn read_or_pause(child: &mut Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
-    if capture.make_room().is_err() {
-        thread::sleep(SPAWN_TIME);
-    } else if child.await_late_output(SPAWN_TIME) {
+pub(super) fn read_or_pause(child: &mut Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
+    if !child.await_late_output(SPAWN_TIME) {
+        return;
+    }
+
+    if capture.make_room().is_ok() {
         read_output(child, buffer, capture);
-    }
-}
-
-/// Reads what the command's background processes write after the command has exited, such as the `tee` of
-/// `exec > >(tee log)`.
-fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
-    let has_warned = slot.has_warned(LATE_OUTPUT);
-    // Only `worker run` waits long, and only until the warning about late output has been printed.
-    let waits_long = capture.is_for_run() && !has_warned && !slot.control().is_interrupted();
-    let limit = if waits_long {
-        LATE_OUTPUT_TIMEOUT
     } else {
-        SPAWN_TIME
-    };
-
-    let LateOutput { waited, has_output } = await_end_of_output(&mut child, buffer, capture, limit);
-
-    if !child.has_open_output() {
-        let has_waited_in_vain = !has_output && waited > LATE_OUTPUT_TIMEOUT / 2;
-        if has_waited_in_vain {
-            slot.warn_once(NEEDLESS_WAIT);
-        }
-    } else if waits_long {
-        slot.warn_always_once(LATE_OUTPUT);
-    } else if !has_warned && !slot.control().is_interrupted() {
-        warn_if_process_is_left(slot, &child);
-    }
-
-    child.close();
-}
-
-/// The result of waiting for the output of a command's background processes.
-struct LateOutput {
-    waited: Duration,
-    has_output: bool,
-}
-
-/// Reads the output of an exited command until its pipes end, `limit` has passed, or there is no room for more.
-fn await_end_of_output(
-    child: &mut Child,
-    buffer: &mut [u8],
-    capture: &mut Capture<'_>,
-    limit: Duration,
-) -> LateOutput {
-    let mut waited = Duration::ZERO;
-    let mut has_output = false;
-    while child.has_open_output() && waited < limit && capture.make_room().is_ok() {
-        let start = Instant::now();
-        if child.await_late_output(SPAWN_TIME) {
-            has_output = true;
-            read_output(child, buffer, capture);
-        }
-
-        // Count at most twice the poll timeout as time waited. An iteration takes longer only if the worker and the
-        // command's background processes were suspended, and a suspension must not use up the time limit.
-        waited += start.elapsed().min(2 * SPAWN_TIME);
-    }
-    LateOutput { waited, has_output }
-}
-
-/// Warns that later output is dropped, if `child` has really left a process behind. After a short wait, an open pipe
-/// does not prove that, because the machine may just be busy.
-fn warn_if_process_is_left(slot: &Slot, child: &Child) {
-    let has_leftovers = session::members(&[child.pid()].into()).next().is_some();
-    if has_leftovers {
-        slot.warn_once(LATE_OUTPUT);
+        thread::sleep(SPAWN_TIME);
     }
 }
 

@@ -299,6 +299,10 @@ impl Child {
         events.iter().any(|flags| flags.contains(PollFlags::IN))
     }
 
+    pub(crate) fn has_open_stdout(&self) -> bool {
+        self.stdout.is_some()
+    }
+
     pub(crate) fn has_open_output(&self) -> bool {
         self.stdout.is_some() || self.stderr.is_some()
     }

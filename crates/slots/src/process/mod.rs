@@ -3,6 +3,7 @@
 //! - `spawn` starts a process, and `child` exchanges data with it;
 //! - `control` lets any thread signal a slot's command, and `deadline` does so when time is up;
 //! - `session` finds a command's processes, and `activity`, `input_wait` and `readiness` observe them;
+//! - `script` ends the shells of a line after a failure in a pipe, and `writers` finds who still writes to a directory;
 //! - `watchdog` terminates them if the worker dies, and lets `witness` detect a signal that was sent to all processes.
 
 pub(crate) mod activity;
@@ -11,11 +12,13 @@ pub(crate) mod control;
 pub(crate) mod deadline;
 pub(crate) mod input_wait;
 pub(crate) mod readiness;
+pub(crate) mod script;
 pub(crate) mod session;
 pub(crate) mod spawn;
 pub(crate) mod suspension;
 pub(crate) mod watchdog;
 pub(crate) mod witness;
+pub(crate) mod writers;
 
 #[cfg(test)]
 mod tests;

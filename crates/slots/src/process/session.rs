@@ -3,7 +3,8 @@
 //! No system call signals a session, and programs such as `timeout` move their children into another process group. So
 //! the members are looked up in `/proc`. Without `/proc`, only the process group of the session's leader is reached.
 
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use procfs_core::process::StatFlags;
+use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group};
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
@@ -11,7 +12,7 @@ use wq_base::system::process_stat;
 
 /// The maximum number of scans for a command's process groups when sending KILL or STOP. Each further scan catches the
 /// groups that were created during the previous scan.
-const KILL_ROUNDS: usize = 8;
+pub(super) const KILL_ROUNDS: usize = 8;
 
 /// If a task's command has itself started a `worker run`, this is how long to wait for that nested run to suspend
 /// itself after TSTP. A run that uses SSH hosts needs 750 ms. The wait must be limited, because a run that has not
@@ -91,6 +92,18 @@ pub(crate) fn has_live_members(leader: Pid) -> bool {
         .any(|stat| stat.state != 'Z')
 }
 
+/// Returns the commands that this worker is starting. Each has a copy of the worker's descriptors until it calls `exec`.
+pub(crate) fn starting_commands() -> Vec<Pid> {
+    all_processes().filter(|pid| is_starting(*pid)).collect()
+}
+
+pub(crate) fn is_starting(pid: Pid) -> bool {
+    process_stat(pid).is_some_and(|stat| {
+        let has_no_program = stat.flags & StatFlags::PF_FORKNOEXEC.bits() != 0;
+        stat.ppid == getpid().as_raw_pid() && stat.state != 'Z' && has_no_program
+    })
+}
+
 /// Finds a process whose stderr is the pipe with this `inode`, and returns the leader of its session.
 pub(crate) fn find_by_stderr(inode: u64) -> Option<Pid> {
     all_processes()
@@ -109,7 +122,7 @@ pub(crate) fn pipe_inode(pid: Pid, fd: u32) -> Option<u64> {
         .ok()
 }
 
-fn all_processes() -> impl Iterator<Item = Pid> {
+pub(super) fn all_processes() -> impl Iterator<Item = Pid> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     entries.filter_map(|entry| Pid::from_raw(entry.file_name().to_str()?.parse().ok()?))
 }

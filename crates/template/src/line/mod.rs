@@ -16,7 +16,10 @@ mod token;
 mod usage;
 mod words;
 
-pub use guard::{Dialect, GuardedScript, Variable, guard, take_pipe_failure};
+pub use guard::{
+    Dialect, EXECUTABLE_VARIABLE, GuardedScript, UNNAMED_PIPE_FAILURE, Variable, guard, is_guarded,
+    take_pipe_failure,
+};
 pub(super) use hole::{Reader, quoted_value};
 
 use findings::{Exposure, Findings, is_name};

@@ -27,7 +27,8 @@ pub(super) enum Kind {
     },
     /// `(( … ))`.
     Arithmetic,
-    /// One of `;&|()` or a newline. A longer operator such as `&&` is several tokens.
+    /// One of `;&|()` or a newline. A longer operator such as `&&` is several tokens. The list of `<(…)` begins with `<` and
+    /// ends with `)`.
     Operator(u8),
 }
 

@@ -4,6 +4,7 @@ use super::MARK;
 use super::findings::{Exposure, Word, is_name};
 use super::hole::{Hole, Place, Quoting};
 use super::scanner::{End, Scan, Scanner};
+use super::token::{Kind, Token};
 
 const AFTER_BACKSLASH: &str =
     "a placeholder follows a backslash; remove the backslash, or write two backslashes";
@@ -23,9 +24,8 @@ impl<'a> Scanner<'a> {
 
         loop {
             match self.rest {
-                [b'<' | b'>', b'(', rest @ ..] => {
-                    self.rest = rest;
-                    self.nested(|inner| inner.commands(End::Parenthesis))?;
+                [b'<' | b'>', b'(', ..] => {
+                    self.nested(Self::process_substitution)?;
                     word.text.push(b'$');
                 }
                 [byte, ..] if b" \t\n;&|<>()".contains(byte) => return Ok(word),
@@ -39,6 +39,24 @@ impl<'a> Scanner<'a> {
                 }
             }
         }
+    }
+
+    /// Scans `<(…)` or `>(…)`.
+    fn process_substitution(&mut self) -> Scan {
+        let start = self.rest.len();
+        let is_input = self.next() == Some(b'<');
+        self.next();
+        self.commands(End::Parenthesis)?;
+
+        let operator = |symbol, from_end| Token {
+            kind: Kind::Operator(symbol),
+            from_end,
+        };
+        if is_input && let Some(list) = self.found.lists.last_mut() {
+            list.insert(0, operator(b'<', start));
+            list.push(operator(b')', self.rest.len() + 1));
+        }
+        Ok(())
     }
 
     /// Scans the next byte into `word`. If the byte opens a quoted string or a substitution, scans all of that. Use

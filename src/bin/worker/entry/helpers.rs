@@ -13,6 +13,7 @@ pub fn run_if_helper() -> Option<ExitCode> {
         Role::Agent => wq_ssh::serve_launcher(),
         Role::Daemon => helper::exec_as_daemon(&arguments),
         Role::Dependent => helper::exec_as_dependent(&arguments),
+        Role::EndScript => wq_slots::end_script(),
         Role::Keeper => {
             wq_ssh::keep_connections();
             Ok(())

@@ -1,27 +1,54 @@
-//! Finds the *producers* in a list of commands: each simple command, `( )` or `{ }` before a `|`.
+//! Finds the *producers* in a list of commands: each simple command, `( )` or `{ }` before a `|` or at the end of `<(…)`.
 //!
-//! A loop, `if` or `case` before a `|` is no producer, because its exit code is merely that of its last test. The
-//! pipelines inside it have producers of their own.
+//! A loop, `if` or `case` is no producer, because its exit code is merely that of its last test. The pipelines inside it
+//! have producers of their own.
 
 use super::Dialect;
+use super::deciders::{Deciders, Joint};
 use crate::line::findings::is_name;
 use crate::line::token::{Kind, Token};
+use std::mem::take;
 
 /// The keywords that a command or a pipeline follows.
 pub(super) const INTRODUCERS: &str = "! if then elif else while until do";
 
 pub(super) struct Producer<'a> {
     pub tokens: &'a [Token],
+    /// The commands whose failure would be the producer's exit code. Each slice begins with such a command.
+    pub deciders: Vec<&'a [Token]>,
     /// The later commands of the pipeline.
     pub readers: &'a [Token],
-    /// The positions of the first token and of the `|`.
+    /// The positions of the first token, and of the `|` or `)` after the last token.
     pub start: usize,
     pub end: usize,
-    /// Whether the operator is `|&`.
-    pub pipes_stderr: bool,
+    pub outlet: Outlet,
 }
 
-pub(super) fn find(tokens: &[Token], dialect: Dialect) -> Vec<Producer<'_>> {
+/// Where the output of a producer goes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outlet {
+    Pipe,
+    /// `|&`.
+    PipeWithStderr,
+    /// The producer is the last command of `<(…)`.
+    LastOfSubstitution,
+    /// The producer is all that stands in `<(…)`.
+    WholeSubstitution,
+}
+
+/// The producers of one list of commands.
+pub(super) struct Producers<'a> {
+    pub before_pipes: Vec<Producer<'a>>,
+    /// Only the list of `<(…)` has these: its last command, and the whole list.
+    pub last: Option<Producer<'a>>,
+    pub whole: Option<Producer<'a>>,
+}
+
+pub(super) fn find(list: &[Token], dialect: Dialect) -> Producers<'_> {
+    let (tokens, closing) = match list {
+        [opening, tokens @ .., closing] if opening.is_operator(b'<') => (tokens, Some(closing)),
+        _ => (list, None),
+    };
     let mut parser = Parser {
         tokens,
         at: 0,
@@ -34,7 +61,13 @@ pub(super) fn find(tokens: &[Token], dialect: Dialect) -> Vec<Producer<'_>> {
         parser.read(token);
     }
     parser.end_pipeline();
-    parser.producers
+
+    let (last, whole) = closing.and_then(|end| parser.end_substitution(end)).unzip();
+    Producers {
+        before_pipes: parser.producers,
+        last,
+        whole,
+    }
 }
 
 /// The state of the whole list, or of a compound command in it that is still open.
@@ -44,8 +77,20 @@ struct Level {
     /// Whether this is a `for` loop before its `do`, for which bash also accepts `{`.
     awaits_body: bool,
     command: Command,
-    /// The producers of the current pipeline, as the indexes of their first token and of their `|`.
-    producers: Vec<(usize, usize)>,
+    /// The command that was begun last, even if it has ended.
+    last_command: Command,
+    /// How the next command is joined to the last.
+    joint: Joint,
+    deciders: Deciders,
+    /// The producers of the current pipeline.
+    producers: Vec<OpenProducer>,
+}
+
+/// A producer whose readers have not been read yet, as indexes of tokens.
+struct OpenProducer {
+    start: usize,
+    pipe: usize,
+    deciders: Vec<usize>,
 }
 
 /// How far the current command has been read.
@@ -109,6 +154,37 @@ impl<'a> Parser<'a> {
         }
     }
 
+    fn set_joint(&mut self, joint: Joint) {
+        if let Some(level) = self.levels.last_mut() {
+            level.joint = joint;
+        }
+    }
+
+    /// Begins `command`. `decider` is its first token, unless the commands within it decide its exit code.
+    fn begin(&mut self, command: Command, decider: Option<usize>) {
+        if let Some(level) = self.levels.last_mut() {
+            level.command = command;
+            level.last_command = command;
+            level.deciders.begin_command(take(&mut level.joint));
+            level.deciders.add(decider);
+        }
+    }
+
+    fn begin_simple_command(&mut self) {
+        self.begin(Command::Begun(self.at - 1), Some(self.at - 1));
+    }
+
+    /// Begins `[[ … ]]` or `(( … ))`.
+    fn begin_test(&mut self) {
+        self.begin(Command::OtherCompound, Some(self.at - 1));
+    }
+
+    fn end_branch(&mut self) {
+        if let Some(level) = self.levels.last_mut() {
+            level.deciders.end_branch();
+        }
+    }
+
     fn awaits_command(&self) -> bool {
         matches!(self.command(), Command::Awaited | Command::AwaitedAfterPipe)
     }
@@ -117,15 +193,13 @@ impl<'a> Parser<'a> {
     fn read(&mut self, token: &Token) {
         match token.kind {
             Kind::Word { .. } => self.read_word(token),
-            Kind::Redirection { .. } if self.awaits_command() => {
-                self.set_command(Command::Begun(self.at - 1));
-            }
+            Kind::Redirection { .. } if self.awaits_command() => self.begin_simple_command(),
             Kind::Redirection { .. } => {}
-            Kind::Arithmetic => self.set_command(Command::OtherCompound),
+            Kind::Arithmetic => self.begin_test(),
             Kind::Operator(b'(') => self.read_parenthesis(),
             Kind::Operator(b')') => self.close(),
             Kind::Operator(b'|') if !self.goes_on_with(self.at - 1, b'|') => self.read_pipe(),
-            Kind::Operator(b'\n') if self.command() == Command::AwaitedAfterPipe => {}
+            Kind::Operator(b'\n') if self.awaits_command() => {}
             Kind::Operator(symbol) => self.read_separator(symbol),
         }
     }
@@ -142,7 +216,7 @@ impl<'a> Parser<'a> {
         }
 
         if self.awaits_command() {
-            self.set_command(Command::Begun(self.at - 1));
+            self.begin_simple_command();
         }
         self.skip_subscript(word);
         self.skip_pattern_or_array(word);
@@ -178,15 +252,17 @@ impl<'a> Parser<'a> {
         } else if word.is_one_of("} fi done esac") {
             self.close();
         } else if word.is("[[") && self.dialect == Dialect::Bash {
+            self.begin_test();
             self.skip_past(|token| token.is("]]"));
-            self.set_command(Command::OtherCompound);
+        } else if word.is_one_of("elif else") {
+            self.end_branch();
         } else if word.is("function") {
             self.advance();
         } else if word.is("time") && is_timed {
             self.eat(|token| token.is("-p"));
             self.eat(|token| token.is("--"));
         } else if word.is("coproc") {
-            self.set_command(Command::OtherWords);
+            self.begin(Command::OtherWords, None);
         } else {
             return word.is_one_of(INTRODUCERS);
         }
@@ -195,7 +271,7 @@ impl<'a> Parser<'a> {
 
     /// Opens a `for` loop, and reads its variable. The words of its list are no command.
     fn open_loop(&mut self) {
-        self.set_command(Command::OtherCompound);
+        self.begin(Command::OtherCompound, None);
         self.levels.push(Level {
             awaits_body: true,
             ..Level::default()
@@ -211,7 +287,7 @@ impl<'a> Parser<'a> {
     fn begin_loop_body(&mut self) -> bool {
         self.levels
             .last_mut()
-            .is_some_and(|level| std::mem::take(&mut level.awaits_body))
+            .is_some_and(|level| take(&mut level.awaits_body))
     }
 
     /// Skips the rest of an assignment such as `a[i | 1]=x`, of which `word` is the start.
@@ -272,11 +348,16 @@ impl<'a> Parser<'a> {
         if let Some(level) = self.levels.last_mut()
             && let Command::Begun(start) = level.command
         {
-            level.producers.push((start, pipe));
+            level.producers.push(OpenProducer {
+                start,
+                pipe,
+                deciders: level.deciders.of_current_command(),
+            });
         }
 
         self.at += usize::from(self.goes_on_with(pipe, b'&'));
         self.set_command(Command::AwaitedAfterPipe);
+        self.set_joint(Joint::Piped);
     }
 
     /// Reads an operator that ends a pipeline, and begins with `symbol`.
@@ -288,8 +369,12 @@ impl<'a> Parser<'a> {
         let is_in_case = self.levels.last().is_some_and(|level| level.is_case);
         if is_long && symbol == b'|' {
             self.advance();
+        } else if is_long && symbol == b'&' {
+            self.advance();
+            self.set_joint(Joint::Chained);
         } else if is_long && symbol == b';' && is_in_case {
             // The operator is `;;`, `;&` or `;;&`.
+            self.end_branch();
             while self.eat(|token| token.is_operator(b';') || token.is_operator(b'&')) {}
             self.skip_patterns();
         }
@@ -297,12 +382,12 @@ impl<'a> Parser<'a> {
 
     /// Opens a compound command, which is `command` in its own pipeline.
     fn open(&mut self, command: Command) {
-        self.set_command(command);
+        self.begin(command, None);
         self.levels.push(Level::default());
     }
 
     fn open_case(&mut self) {
-        self.set_command(Command::OtherCompound);
+        self.begin(Command::OtherCompound, None);
         self.levels.push(Level {
             is_case: true,
             ..Level::default()
@@ -330,7 +415,8 @@ impl<'a> Parser<'a> {
 
     fn close(&mut self) {
         self.end_pipeline();
-        if self.levels.len() > 1 {
+        if let [.., outer, inner] = &mut self.levels[..] {
+            outer.deciders.add(inner.deciders.finish());
             self.levels.pop();
         }
     }
@@ -341,16 +427,51 @@ impl<'a> Parser<'a> {
         let found = self
             .levels
             .last_mut()
-            .map(|level| std::mem::take(&mut level.producers));
+            .map(|level| take(&mut level.producers));
 
-        for (start, pipe) in found.into_iter().flatten() {
+        for open in found.into_iter().flatten() {
+            let outlet = if self.goes_on_with(open.pipe, b'&') {
+                Outlet::PipeWithStderr
+            } else {
+                Outlet::Pipe
+            };
             self.producers.push(Producer {
-                tokens: &self.tokens[start..pipe],
-                readers: &self.tokens[pipe..self.at],
-                start: self.tokens[start].from_end,
-                end: self.tokens[pipe].from_end,
-                pipes_stderr: self.goes_on_with(pipe, b'&'),
+                tokens: &self.tokens[open.start..open.pipe],
+                deciders: self.commands_at(&open.deciders),
+                readers: &self.tokens[open.pipe..self.at],
+                start: self.tokens[open.start].from_end,
+                end: self.tokens[open.pipe].from_end,
+                outlet,
             });
         }
+    }
+
+    /// Returns the last command of the `<(…)` that `closing` ends, and the whole list, if that command is a producer.
+    fn end_substitution(&mut self, closing: &Token) -> Option<(Producer<'a>, Producer<'a>)> {
+        let mut level = self.levels.pop()?;
+        let Command::Begun(last) = level.last_command else {
+            return None;
+        };
+
+        let producer = |start: usize, deciders: Vec<usize>, outlet| Producer {
+            tokens: &self.tokens[start..],
+            deciders: self.commands_at(&deciders),
+            readers: &[],
+            start: self.tokens[start].from_end,
+            end: closing.from_end,
+            outlet,
+        };
+        Some((
+            producer(
+                last,
+                level.deciders.of_current_command(),
+                Outlet::LastOfSubstitution,
+            ),
+            producer(0, level.deciders.finish(), Outlet::WholeSubstitution),
+        ))
+    }
+
+    fn commands_at(&self, starts: &[usize]) -> Vec<&'a [Token]> {
+        starts.iter().map(|start| &self.tokens[*start..]).collect()
     }
 }

@@ -1,4 +1,4 @@
-//! What the words of a command say about its exit code and its pipes.
+//! Finds the programs of commands, and the scripts that look after their pipes themselves.
 
 use super::producers::INTRODUCERS;
 use crate::line::scanner::tokenize;
@@ -12,16 +12,24 @@ const KILLERS: &str = "kill pkill killall jobs";
 /// The commands that run the program in their arguments.
 const WRAPPERS: &str = "xargs sudo command builtin exec";
 
-/// The programs that stop reading at the end of an archive, before a decompressor has checked it.
-const UNPACKERS: &str = "tar gtar bsdtar cpio pax";
+/// Whether a script can see the exit codes in its pipelines.
+pub(super) fn minds_own_pipes(text: &[u8]) -> bool {
+    mentions(text, "pipefail") || mentions(text, "PIPESTATUS")
+}
 
-/// Whether a script looks after the exit codes in its pipelines itself, or would notice a guard.
-pub(super) fn minds_own_pipes(text: &[u8], lists: &[Vec<Token>]) -> bool {
-    let mentions = |word: &str| memmem::find(text, word.as_bytes()).is_some();
+/// Whether a script may get the exit code of `<(…)`, with `wait $!`.
+pub(super) fn minds_own_substitutions(text: &[u8]) -> bool {
+    mentions(text, "wait") && (mentions(text, "$!") || mentions(text, "${!}"))
+}
+
+/// Whether a script would notice a guard, because it kills its own processes or traps their errors.
+pub(super) fn would_notice_guards(lists: &[Vec<Token>]) -> bool {
     let mut commands = lists.iter().flat_map(|list| commands(list));
-    mentions("pipefail")
-        || mentions("PIPESTATUS")
-        || commands.any(|words| kills_or_traps_errors(&words))
+    commands.any(|words| kills_or_traps_errors(&words))
+}
+
+pub(super) fn mentions(text: &[u8], word: &str) -> bool {
+    memmem::find(text, word.as_bytes()).is_some()
 }
 
 fn kills_or_traps_errors(words: &[&[u8]]) -> bool {
@@ -75,77 +83,43 @@ pub(super) fn name(tokens: &[Token]) -> String {
     }
 }
 
-/// Whether exit code 1 may be an answer, such as "no match" or "the files differ".
-pub(super) fn answers_with_1(tokens: &[Token]) -> bool {
-    let is_comparison = |name: &[u8]| {
-        ["diff", "diff3", "cmp"]
-            .iter()
-            .any(|kind| is_relative(name, kind))
-    };
-    let mut names = tokens.iter().filter_map(Token::text).map(file_name);
-    names.any(|name| is_search(name) || is_comparison(name))
-}
-
-/// Whether one of the `readers` leaves as soon as it has its result, so that the rest of its input does not matter.
-pub(super) fn may_leave_early(readers: &[Token]) -> bool {
-    // A guard sees only that its own reader has left. An unpacker does that without any `head` after it.
-    let unpacks = |words: &[&[u8]]| {
-        words
-            .first()
-            .is_some_and(|program| is_one_of(file_name(program), UNPACKERS))
-    };
-
-    commands(readers)
-        .take_while(|words| !unpacks(words))
-        .any(|words| {
-            let from_search = words.iter().skip_while(|word| !is_search(file_name(word)));
-            let mut options = from_search.take_while(|word| **word != b"--");
-            words.iter().any(|word| file_name(word) == b"head")
-                || options.any(|word| ends_search_early(word))
-        })
-}
-
-/// Whether `word` is or has grep's option `-q` or `-m`.
-fn ends_search_early(word: &[u8]) -> bool {
-    match word {
-        [b'-', b'-', name @ ..] => {
-            is_one_of(name, "quiet silent") || name.starts_with(b"max-count")
-        }
-        [b'-', letters @ ..] => letters.iter().any(|letter| b"qm".contains(letter)),
-        _ => false,
-    }
-}
-
-fn is_search(name: &[u8]) -> bool {
+pub(super) fn is_search(name: &[u8]) -> bool {
     is_relative(name, "grep") || is_one_of(name, "rg ag ack")
 }
 
 /// Whether `name` is the program `kind` or has it as its end, as `zgrep` does. A file such as `a.diff` is no relative.
-fn is_relative(name: &[u8], kind: &str) -> bool {
+pub(super) fn is_relative(name: &[u8], kind: &str) -> bool {
     name.ends_with(kind.as_bytes()) && name.iter().all(u8::is_ascii_alphanumeric)
 }
 
 /// Returns the words of each command in `tokens`, from its program on.
-fn commands(tokens: &[Token]) -> impl Iterator<Item = Vec<&[u8]>> {
-    let is_prefix = |token: &&Token| {
-        token.is_one_of(INTRODUCERS)
-            || token.is("{")
-            || token.text().is_none_or(|text| text.contains(&b'='))
-    };
+pub(super) fn commands(tokens: &[Token]) -> impl Iterator<Item = Vec<&[u8]>> {
     let commands = tokens.split(|token| matches!(token.kind, Kind::Operator(_)));
-    commands.map(move |command| {
-        command
+    commands.map(|command| {
+        from_program(command)
             .iter()
-            .skip_while(is_prefix)
             .filter_map(Token::text)
             .collect()
     })
 }
 
-fn file_name(path: &[u8]) -> &[u8] {
+/// Returns the tokens of the simple command with which `tokens` begin, from its program on.
+pub(super) fn from_program(tokens: &[Token]) -> &[Token] {
+    let is_prefix = |token: &&Token| {
+        token.is_one_of(INTRODUCERS)
+            || token.is("{")
+            || token.text().is_none_or(|text| text.contains(&b'='))
+    };
+
+    let mut commands = tokens.split(|token| matches!(token.kind, Kind::Operator(_)));
+    let command = commands.next().unwrap_or_default();
+    &command[command.iter().take_while(is_prefix).count()..]
+}
+
+pub(super) fn file_name(path: &[u8]) -> &[u8] {
     path.rsplit(|byte| *byte == b'/').next().unwrap_or_default()
 }
 
-fn is_one_of(word: &[u8], names: &str) -> bool {
+pub(super) fn is_one_of(word: &[u8], names: &str) -> bool {
     names.split(' ').any(|name| name.as_bytes() == word)
 }

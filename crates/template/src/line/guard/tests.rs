@@ -1,4 +1,4 @@
-//! Runs guarded scripts in real shells. They lead no session here, so a guard ends their process group, as it does
+//! Runs guarded scripts in real shells. There is no worker here, so a guard ends their process group, as it does
 //! without `/proc`.
 
 use super::*;
@@ -51,7 +51,7 @@ const PORTABLE: [&str; 37] = [
     "set -eu; false && :; echo $? | cat; P | cat",
 ];
 
-const ONLY_BASH: [&str; 15] = [
+const ONLY_BASH: [&str; 27] = [
     "P |& cat",
     "(P) |& cat",
     "TIMEFORMAT=; time -p P | cat",
@@ -66,6 +66,18 @@ const ONLY_BASH: [&str; 15] = [
     "for a in 1; { P | cat; } | cat",
     "a[1 | 2]=x; a[4|1]+=y; echo ${!a[*]}; P | cat",
     "cat <(P | cat)",
+    "cat <(P)",
+    "cat <(echo a; P;) <(echo b)",
+    "cat <(P && echo a)",
+    "cat <(echo a | P)",
+    "cat <([ -d . ] && P)",
+    "cat <(TIMEFORMAT=; time P # a )\n)",
+    "cat <(P <<E\na\nE\n)",
+    "cat <(cat <( (P) ))",
+    "echo `cat <(P)`",
+    "while read a; do echo $a; done < <(P)",
+    "cat <() <(P) <(</dev/null)",
+    "set -o pipefail; cat <(P) | cat",
     "echo a b; echo $_ | cat; P | cat",
 ];
 
@@ -143,7 +155,7 @@ fn a_failed_producer_ends_the_script() {
         let mut output = run(dialect, &with_producer(script, 3), &[]);
 
         assert!(is_ended(&output), "{dialect:?}: {script}: {output:?}");
-        let reason = take_pipe_failure(&mut output.stderr);
+        let reason = take_pipe_failure(&mut output.stderr).unwrap();
         assert!(
             reason.contains("with exit code 3"),
             "{dialect:?}: {script}: {reason}"
@@ -153,30 +165,209 @@ fn a_failed_producer_ends_the_script() {
 
 #[test]
 fn some_exit_codes_are_no_failures() {
-    for (script, is_failure) in [
-        ("yes | sed 1q", false),
-        ("grep a /dev/null | cat", false),
-        ("env A=b /usr/bin/env grep a /dev/null | cat", false),
-        ("(echo a; cmp -s /dev/null /etc/passwd) | cat", false),
-        ("grep a missing | cat", true),
-        ("cat missing.diff | cat", true),
-        ("(echo a; exit 3) | head -n 1", false),
-        ("(echo a; exit 3) | grep -iq a", false),
-        ("(echo a; exit 3) | grep --max-count=1 a", false),
-        ("(trap '' PIPE; yes) | cat | head -n 1", false),
-        ("(echo a; exit 3) | head -n 2", true),
-        ("(echo a; exit 3) | sed 1q; : | head", true),
-        ("(echo a; exit 3) | sed 1q", true),
-        ("(tar cf - /dev/null; exit 3) | tar tf - | head", true),
-        ("{ false || true; } | cat", false),
-        ("for a in 1; do false; done | cat; : | cat", false),
-        ("echo a > missing/file | cat", true),
-        ("set -u; echo $unset | cat", true),
-        ("set -e; { false; true; } | cat", true),
-        ("trap 'exit 0' EXIT; false | cat", true),
+    assert_failures(
+        &[Dialect::Bash],
+        &[
+            ("yes | sed 1q", false),
+            ("grep a /dev/null | cat", false),
+            ("env A=b /usr/bin/env grep a /dev/null | cat", false),
+            ("(echo a; cmp -s /dev/null /etc/passwd) | cat", false),
+            ("grep a missing | cat", true),
+            ("cat missing.diff | cat", true),
+            ("(echo a; exit 3) | head -n 1", false),
+            ("(echo a; exit 3) | grep -iq a", false),
+            ("(echo a; exit 3) | grep --max-count=1 a", false),
+            ("(trap '' PIPE; yes) | cat | head -n 1", false),
+            ("(echo a; exit 3) | head -n 2", true),
+            ("(echo a; exit 3) | (read a); : | head", true),
+            ("(echo a; exit 3) | sed 1q", false),
+            ("(echo a; exit 3) | sed -n '/a/{p;q 0}'", false),
+            ("(echo a; exit 3) | sed 2q", true),
+            ("(echo a; exit 3) | sed s/q/a/", true),
+            ("(seq 9999; exit 3) | awk '{ print; exit }'", false),
+            ("(seq 9999; exit 3) | awk 'END { exit }'", true),
+            ("(tar cf - /dev/null; exit 3) | tar tf - | head", true),
+            ("{ false || true; } | cat", false),
+            ("for a in 1; do false; done | cat; : | cat", false),
+            ("echo a > missing/file | cat", true),
+            ("set -u; echo $unset | cat", true),
+            ("set -e; { false; true; } | cat", true),
+            ("trap 'exit 0' EXIT; false | cat", true),
+        ],
+    );
+}
+
+/// Checks for each script whether a guard ends it.
+fn assert_failures(dialects: &[Dialect], scripts: &[(&str, bool)]) {
+    for (script, is_failure) in scripts {
+        for dialect in dialects {
+            let output = run(*dialect, &format!("{script}; echo end"), &[]);
+            assert_eq!(
+                is_ended(&output),
+                *is_failure,
+                "{dialect:?}: {script}: {output:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn sigpipe_is_harmless_only_from_the_producers_own_pipe() {
+    assert_failures(
+        &[Dialect::Bash],
+        &[
+            ("yes | (read a)", false),
+            ("yes | cat | (read a)", false),
+            ("seq 999999 | tee >(:) | wc -l", true),
+            ("(exit 141) | cat", true),
+        ],
+    );
+}
+
+#[test]
+fn exit_code_1_is_an_answer_only_from_the_program_that_answers() {
+    assert_failures(
+        &[Dialect::Bash, Dialect::Sh],
+        &[
+            ("</dev/null grep a | cat", false),
+            ("grep a < missing | cat", true),
+            ("grep a /dev/null > missing/file | cat", true),
+            ("(cd / && grep a /dev/null) | cat", false),
+            ("(cd missing && grep a /dev/null) | cat", true),
+            ("(cd / && exec grep a /dev/null) | cat", false),
+            ("(grep a /dev/null &&\n false) | cat", false),
+            ("(grep a /dev/null || false) | cat", true),
+            ("{ grep a /dev/null; false; } | cat", true),
+            ("{ false; grep a /dev/null\n} | cat", false),
+            ("{ echo b | grep a; } | cat", false),
+            ("{ grep a /dev/null | false; } | cat", true),
+            ("{ for a in 1; do grep a /dev/null; done; } | cat", false),
+            (
+                "{ if true; then grep a /dev/null; else false; fi; } | cat",
+                false,
+            ),
+            (
+                "{ if false; then grep a /dev/null; else false; fi; } | cat",
+                true,
+            ),
+            (
+                "{ case a in a) grep a /dev/null;; b) false;; esac; } | cat",
+                false,
+            ),
+            ("set -eu; grep a /dev/null | cat", false),
+            ("false --mode diff | cat", true),
+            ("timeout 9 false grep | cat", true),
+            ("(exit 154) | cat", true),
+        ],
+    );
+}
+
+#[test]
+fn an_answer_looks_unchanged_to_the_script() {
+    let script = "mygrep() { false; echo late; }; { grep a /dev/null; echo $?; A=b awkgrep; } | cat; set -e; mygrep | cat";
+    let script = format!("awkgrep() {{ printenv A; }}; {script}");
+
+    for dialect in [Dialect::Bash, Dialect::Sh] {
+        let output = run(dialect, &script, &[]);
+        assert_eq!(
+            String::from_utf8_lossy(&output.stdout),
+            "1\nb\n",
+            "{dialect:?}"
+        );
+    }
+}
+
+#[test]
+fn a_program_answers_behind_known_launchers() {
+    let answers = |line: &str| {
+        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        answers::answers_with_1(&words)
+    };
+
+    for line in [
+        "env -u A B=c nice -n 5 timeout -s KILL 9 /bin/zgrep a",
+        "sudo -n -u backup diff a b",
+        "git -C repository grep a",
+        "ssh -T -p 22 host sudo grep a",
+        "docker exec -i -u root box grep a",
+        "docker compose exec -T web cmp a b",
+        "kubectl -n web exec pod -- grep a",
+        "kubectl diff -f a",
+        "find . -name a -exec grep a {} +",
     ] {
-        let output = run(Dialect::Bash, &format!("{script}; echo end"), &[]);
-        assert_eq!(is_ended(&output), is_failure, "{script}: {output:?}");
+        assert!(answers(line), "{line}");
+    }
+    for line in [
+        "./tool --mode diff",
+        "sudo -n ./tool diff",
+        "sudo -u grep ./tool",
+        "git show diff",
+        "ssh grep ./tool",
+        "ssh host grep a <file",
+        "docker exec -i box ./tool diff",
+        "find . -name grep",
+        "find . -exec grep a {} ;",
+        "xargs grep a",
+        "timeout",
+    ] {
+        assert!(!answers(line), "{line}");
+    }
+}
+
+#[test]
+fn a_failure_in_a_substitution_is_judged_by_the_command_that_gets_the_file() {
+    assert_failures(
+        &[Dialect::Bash],
+        &[
+            ("cat <(cd missing && ls)", true),
+            ("cat <(grep a /dev/null)", false),
+            ("cat <(grep a < missing)", true),
+            ("cat <(false || true)", false),
+            ("cat <([ -f missing ] && cat missing)", false),
+            ("cat <([[ -f missing ]] && cat missing)", false),
+            ("cat <(for a in 1; do false; done) <(true)", false),
+            ("head -n 1 <(echo a; exit 3)", false),
+            ("head -n 2 <(echo a; exit 3)", true),
+            ("head /dev/null; cat <(echo a; exit 3)", true),
+            ("read a < <(trap '' PIPE; yes); sleep 0.2", false),
+            ("read a < <(trap '' PIPE; yes | cat); sleep 0.2", false),
+            ("set -o pipefail; cat <(yes | head -n 1)", false),
+        ],
+    );
+}
+
+#[test]
+fn a_script_that_waits_for_its_substitution_gets_no_guard() {
+    assert!(guard(b"cat <(false); wait $! || echo no", &[], Dialect::Bash).is_none());
+}
+
+#[test]
+fn bash_stays_until_the_last_program_has_ended() {
+    let output = run(
+        Dialect::Bash,
+        "echo $$; sh -c 'echo $PPID; exit 7' <(true)",
+        &[],
+    );
+
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let ids: Vec<&str> = stdout.lines().collect();
+    assert_eq!((ids[0], output.status.code()), (ids[1], Some(7)));
+}
+
+#[test]
+fn an_unfinished_script_is_not_completed() {
+    for script in [
+        "cat <(true) - <<E\na",
+        "cat <(true) &&",
+        "cat <(true); echo a \\",
+    ] {
+        let plain = run_plain(Dialect::Bash, script.as_bytes(), &[]);
+        let guarded = run(Dialect::Bash, script, &[]);
+        assert_eq!(
+            (guarded.status, guarded.stdout),
+            (plain.status, plain.stdout),
+            "{script}"
+        );
     }
 }
 
@@ -257,7 +448,7 @@ fn the_reason_names_the_program_and_leaves_its_own_error() {
     .stderr;
 
     assert_eq!(
-        take_pipe_failure(&mut stderr),
+        take_pipe_failure(&mut stderr).unwrap(),
         "`sh` has failed before a pipe, with exit code 4 (if that is harmless, write: { sh … || true; } | …)"
     );
     assert_eq!(stderr, b"oops");
@@ -265,7 +456,7 @@ fn the_reason_names_the_program_and_leaves_its_own_error() {
 
 #[test]
 fn fuzz_guards_keep_the_syntax_valid() {
-    let pieces = "a a a | | | |& || && ; ;; & ( ) { } $( ` if then fi for in do done case esac ! time [[ ]] f() >a a=( \n #";
+    let pieces = "a a a | | | |& || && ; ;; & ( ) { } $( <( grep ` if then fi for in do done case esac ! time [[ ]] f() >a a=( \n #";
     let pieces = select(pieces.split(' ').collect::<Vec<_>>());
     let is_valid = |script: &[u8]| {
         let check = Command::new("bash")

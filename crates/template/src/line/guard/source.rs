@@ -1,0 +1,121 @@
+//! Chooses the producers of a script or a function that get a guard.
+
+use super::excuse::Excuse;
+use super::producers::{self, Producer, Producers};
+use super::{Dialect, edit, programs};
+use crate::line::scanner::tokenize;
+use crate::line::token::{Kind, Token};
+
+/// What is guarded in a script and its functions.
+#[derive(Clone, Copy)]
+pub(super) struct Scope {
+    pub dialect: Dialect,
+    pub has_pipes: bool,
+    pub has_substitutions: bool,
+}
+
+/// The text of a script or a function, and the tokens of each list of commands in it.
+pub(super) struct Source<'a> {
+    text: &'a [u8],
+    lists: Vec<Vec<Token>>,
+}
+
+impl<'a> Source<'a> {
+    pub(super) fn new(text: &'a [u8]) -> Self {
+        let lists = tokenize(text).unwrap_or_default();
+        Self { text, lists }
+    }
+
+    pub(super) fn would_notice_guards(&self) -> bool {
+        programs::would_notice_guards(&self.lists)
+    }
+
+    /// Returns the text with a guard around each producer, or `None` if it has none.
+    pub(super) fn with_guards(&self, scope: Scope) -> Option<Vec<u8>> {
+        let mut edits = Vec::new();
+        for list in &self.lists {
+            let outer_excuse = self.excuse_of_substitution(list);
+            let producers = choose(producers::find(list, scope.dialect), scope);
+
+            for producer in producers.filter(|producer| self.can_fail(producer)) {
+                let excuse = Excuse::given_by(producer.readers, outer_excuse);
+                edits.extend(edit::guard(&producer, excuse));
+            }
+        }
+
+        (!edits.is_empty()).then(|| edit::apply(self.text, edits))
+    }
+
+    /// If `list` is that of `<(…)`, returns the excuse that the command which gets the file gives to its producers.
+    fn excuse_of_substitution(&self, list: &[Token]) -> Excuse {
+        let Some(opening) = list.first().filter(|token| token.is_operator(b'<')) else {
+            return Excuse::Never;
+        };
+
+        // The reader has the last token that begins before the substitution, or with it.
+        let distance = |command: &[Token]| {
+            let starts = command.iter().map(|token| token.from_end);
+            starts.filter(|start| *start >= opening.from_end).min()
+        };
+        let lists = self.lists.iter();
+        let commands = lists.flat_map(|list| list.split(is_operator));
+        let candidates = commands.filter_map(|command| Some((distance(command)?, command)));
+
+        let reader = candidates.min_by_key(|(start, _)| *start);
+        let reader = reader.map(|(_, command)| command).unwrap_or_default();
+        Excuse::given_by(reader, Excuse::ReaderHasLeft)
+    }
+
+    /// An `echo` of text and placeholders cannot fail. It is common, and a guard would cost it a process.
+    fn can_fail(&self, producer: &Producer<'_>) -> bool {
+        let length = self.text.len();
+        let typed = &self.text[length - producer.start..length - producer.end];
+
+        !typed.starts_with(b"echo ")
+            || typed.iter().any(|byte| b"$<>".contains(byte))
+            || producer.tokens.iter().any(is_operator)
+    }
+
+    /// Whether the `line` with which the text ends is a command of its own, and no part of a here-document or of an
+    /// unfinished command. `line` is a newline and a word.
+    pub(super) fn ends_with_own_line(&self, line: &str) -> bool {
+        let Some([earlier @ .., newline, word]) = self.lists.last().map(Vec::as_slice) else {
+            return false;
+        };
+
+        let last = earlier.iter().rfind(|token| !token.is_operator(b'\n'));
+        let goes_on = last.is_some_and(|token| token.is_operator(b'|') || token.is_operator(b'&'));
+        newline.is_operator(b'\n') && word.from_end == line.len() - 1 && !goes_on
+    }
+}
+
+/// Returns the `producers` of a list that `scope` guards. A producer comes before those within it.
+fn choose(producers: Producers<'_>, scope: Scope) -> impl Iterator<Item = Producer<'_>> {
+    // The exit code of the whole list is no failure if it may be that of a test, or of a pipeline under `pipefail`.
+    let is_plain = |whole: &Producer<'_>| {
+        scope.has_pipes && !whole.deciders.iter().any(|tokens| is_test(tokens))
+    };
+    let of_substitution = match producers.whole {
+        Some(whole) if is_plain(&whole) => Some(whole),
+        _ => producers.last,
+    };
+
+    let mut chosen = Vec::new();
+    if scope.has_substitutions {
+        chosen.extend(of_substitution);
+    }
+    if scope.has_pipes {
+        chosen.extend(producers.before_pipes);
+    }
+    chosen.into_iter()
+}
+
+/// Whether `tokens` begin with a test.
+fn is_test(tokens: &[Token]) -> bool {
+    let first = tokens.first();
+    first.is_some_and(|token| token.kind == Kind::Arithmetic || token.is_one_of("[ [[ test"))
+}
+
+fn is_operator(token: &Token) -> bool {
+    matches!(token.kind, Kind::Operator(_))
+}

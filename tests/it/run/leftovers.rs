@@ -1,0 +1,67 @@
+//! Processes that a command leaves behind.
+
+use super::User;
+use std::fs;
+
+/// A loop that ends when the test creates `go`.
+const STAY: &str = "until [ -e go ] || [ ! -e data ]; do sleep 0.02; done";
+
+fn user() -> User {
+    let user = User::new();
+    user.write("data", "text\n");
+    user
+}
+
+#[test]
+fn each_input_whose_stdout_is_still_held_fails_without_a_retry() {
+    let user = user();
+    let line = format!("echo {{}} >> ran; {{ {STAY}; }} &");
+
+    user.bash(&format!("worker run -j 1 --retries 2 '{line}' ::: a b"))
+        .expect(1)
+        .says("2 failed")
+        .says("still holds its stdout; end the command with `wait`");
+    assert_eq!(fs::read_to_string(user.path("ran")).unwrap(), "a\nb\n");
+
+    user.bash(&format!("touch go; worker run '{line} wait' ::: a b"))
+        .expect(0);
+}
+
+#[test]
+fn an_output_that_is_still_written_gets_no_name_and_its_source_stays() {
+    let writer = format!("echo $$ > pid; {STAY}; cat data; rm data");
+    for line in [
+        "sh writer > {out} &",
+        "sh writer > {out} 2>&1 &",
+        "setsid sh writer > {out} &",
+    ] {
+        let user = user();
+        user.write("writer", &writer);
+
+        user.bash(&format!(
+            "worker run --output {{}}.out '{line} # {{}}' ::: data"
+        ))
+        .expect(1)
+        .says("still writes to {out}; end the command with `wait`");
+
+        user.bash("touch go; while ps -o stat= -p $(cat pid) | grep -qv Z; do sleep 0.01; done")
+            .expect(0);
+        assert!(
+            user.path("data").exists() && !user.path("data.out").exists(),
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn a_daemon_that_holds_only_stderr_fails_nothing() {
+    let user = user();
+    let line = format!("cp data {{out}}; ({STAY}) < {{out}} > /dev/null & echo {{}}");
+
+    let ended = user
+        .bash(&format!(
+            "worker run --quiet -k --output {{}}.out '{line}' ::: a b"
+        ))
+        .expect(0);
+    assert_eq!((&*ended.stdout, &*ended.stderr), ("a\nb\n", ""));
+}
