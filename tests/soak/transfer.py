@@ -24,7 +24,7 @@ cd "$folder"
 """
 
 OPTIONS = {
-    "stdout": ["--transfer", "--extra-files", "delete"],
+    "stdout": ["--transfer"],
     "output": ["--transfer", "--output", "files/{1}"],
     "forced": ["--trc", "files/{1}"],
 }
@@ -67,7 +67,7 @@ class Transfer:
 
     def command(self, script):
         """The options and the command that run `script`."""
-        options = [*OPTIONS[self.kind], "--basefile", "folder", "--env", "XDG_CACHE_HOME"]
+        options = [*OPTIONS[self.kind], "--extra-files", "delete", "--basefile", "folder", "--env", "XDG_CACHE_HOME"]
         options += ["--transferfile", "{1}.beside"] * self.has_companions
         output = self.random.choice(["{out}", "files/{1}"]) if self.has_output else "/dev/null"
         return [*options, "sh", "-c", PRELUDE + script, self.run.name, "{1}", output]

@@ -167,18 +167,19 @@ fn version_of(path: &Path, file: &FileInfo) -> Version {
 }
 
 /// Returns the names of those `extras` that need a decision of the user's. Empty directories do not, and neither do the
-/// files that NFS and macOS put beside other files.
+/// system's own files.
 pub(super) fn names_to_decide(extras: &[PathBuf]) -> Vec<PathBuf> {
-    let is_of_system = |name: &PathBuf| {
-        let name = name.as_os_str().as_encoded_bytes();
-        name.starts_with(b".nfs") || name.starts_with(b"._")
-    };
-
     let with_content = extras
         .iter()
         .filter(|extra| !extra.is_dir() || staging::has_files(extra));
     let names = with_content.filter_map(|extra| extra.file_name().map(PathBuf::from));
     names.filter(|name| !is_of_system(name)).collect()
+}
+
+/// Whether `path` is one of the files that NFS and macOS put beside other files.
+pub(crate) fn is_of_system(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().as_encoded_bytes();
+    name.starts_with(b".nfs") || name.starts_with(b"._")
 }
 
 /// Returns the error for extra files with these `names`, about which the user has not decided.

@@ -36,7 +36,7 @@ mod warning;
 mod tests;
 
 pub use attempt::{Attempt, AttemptEnd, CannotStart, CommandEnd, Start};
-pub(crate) use extras::describe_undecided;
+pub(crate) use extras::{describe_undecided, is_of_system};
 pub(crate) use fit::Fit;
 pub use maker::portable_digest;
 pub use rules::Skip;

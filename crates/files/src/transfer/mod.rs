@@ -29,9 +29,7 @@ mod user;
 mod tests;
 
 pub use error::TransferError;
-pub use host::{
-    Client, FILES_VARIABLE, Fetched, Load, Parcel, Returned, Scratch, describe_full_disk,
-};
+pub use host::{Client, FILES_VARIABLE, Fetched, Load, Parcel, Scratch, describe_full_disk};
 pub use job::{ByteCounts, InputCheck, JobList, ListedInput, Listing};
 pub use link::{FilePacket, MustStop};
 pub use missing::Complaints;

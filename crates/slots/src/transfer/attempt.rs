@@ -10,13 +10,12 @@ use crossbeam_channel::{SendError, bounded};
 use std::sync::Arc;
 use wq_base::{Fault, Kind, disk, spawn};
 use wq_files::output_file::CommandEnd;
-use wq_files::transfer::{Client, Fetched, MustStop, Parcel, Returned, TransferError};
+use wq_files::transfer::{Client, Fetched, MustStop, Parcel, TransferError};
 use wq_queue::task::{Task, headers};
 
 const INTERRUPTED: &str = "the transfer of its files was interrupted";
 
-/// The keys under which two warnings are counted.
-const FILES_LEFT: &str = "files left on the host";
+/// The key under which a warning is counted.
 const SHARED_BASE: &str = "shared base files";
 
 /// A command that has ended, with what must return to the user's machine.
@@ -159,16 +158,13 @@ fn send_back(
     if run.output.may_have_stdout {
         parcel.on_stdout();
     }
-    let Returned { end, warning } = match parcel.send(must_stop) {
-        Ok(returned) => returned,
+    let end = match parcel.send(must_stop) {
+        Ok(end) => end,
         Err(error) => return with_error(slot, run, error),
     };
 
     if let Some(end) = end {
         run = output_file::correct_outcome(slot, &task, end, CommandEnd::Succeeded, run)?;
-    }
-    if let Some(warning) = warning.filter(|_| slot.is_new_warning(FILES_LEFT)) {
-        slot.outbox().warn_always(warning);
     }
 
     // A failure on a disk that others have filled is not the input's fault.

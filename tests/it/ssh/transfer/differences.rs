@@ -119,25 +119,70 @@ fn one_note_names_the_companions_that_stay_behind() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn a_marker_does_not_come_back_alone_and_a_changed_input_is_no_extra_file() {
+fn a_change_that_cannot_come_back_ends_the_run_until_the_user_discards_it() {
     let user = User::new();
-    let call = |arguments: &str| {
-        shell(
-            &user,
-            &format!("echo 1 > a.db; run --extra-files keep {arguments} ::: a.db"),
-        )
+    shell(&user, "mkdir d; echo 1 | tee a b d/x > base").expect(0);
+    let call = |options: &str, change: &str| {
+        let line = format!("'cp {{}} {{out}}; echo ran; {change}'");
+        let options = format!("-j 1 --bf base --tf d --output {{}}.out {options}");
+        shell(&user, &format!("run {options} {line} ::: a b"))
     };
 
-    call("--output done/{} 'gzip -c {} > {}.gz && touch {out}'")
-        .expect(1)
-        .says("only its empty output");
+    for (change, names) in [
+        ("echo 2 >> {}", "`a`"),
+        ("echo 2 >> base", "`base`"),
+        ("echo 2 > d/new", "`d/new`"),
+        ("echo 2 > {out//}/other", "`other`"),
+        ("echo 2 | tee {out}.idx > report", "`a.out.idx`, `report`"),
+    ] {
+        let ended = call("", change)
+            .expect(1)
+            .says(&format!("created or changed {names} on the host"))
+            .says("discard such changes with `--extra-files delete`");
+        assert_eq!(ended.stdout.lines().count(), 1, "{ended}");
+        assert!(!user.path("a.out").exists(), "{ended}");
+    }
 
-    let changed = call("--output {.}.csv 'echo 2 >> {}; wc -l {} > {out}'")
-        .expect(0)
-        .says("also written `a.db`");
-    assert!(!changed.stderr.contains("--extra-files keep"), "{changed}");
+    let discarded = call("--quiet --extra-files delete", "echo 2 | tee {} > report").expect(0);
+    assert_eq!(discarded.stderr, "");
+    assert_eq!(user.read("a") + &user.read("a.out"), "1\n1\n");
+}
+
+#[test]
+fn keep_fails_an_input_unless_all_that_it_has_written_comes_back() {
+    let user = User::new();
+    for (arguments, error) in [
+        (
+            "--output done/{} 'gzip -c {} > {}.gz && touch {out}'",
+            "has written `a.db.gz`, but",
+        ),
+        (
+            "--output {.}.csv 'wc -l {} | tee {out}.idx report > {out}'",
+            "has written `report`, but",
+        ),
+        (
+            "--output {.}.csv 'echo 2 >> {}; wc -l {} > {out}'",
+            "has changed `a.db` on the host",
+        ),
+    ] {
+        let script = format!("echo 1 > a.db; run --extra-files keep {arguments} ::: a.db");
+        shell(&user, &script).expect(1).says(error);
+    }
+
+    assert_eq!(shell(&user, "find . -type f").stdout, "./a.db\n");
     assert_eq!(user.read("a.db"), "1\n");
+}
+
+#[test]
+fn empty_directories_and_removed_files_need_no_decision() {
+    for option in ["", "--extra-files keep"] {
+        let script = format!(
+            "echo 1 > a
+            run --quiet {option} --output {{}}.out 'mkdir -p tmp/x; touch .nfs1; mv {{}} tmp/y; mv tmp/y {{out}}' ::: a
+            ls -A"
+        );
+        assert_eq!(stdout(&script), "a\na.out\n");
+    }
 }
 
 #[test]

@@ -56,7 +56,7 @@ fn extra_files_come_back_on_request_if_they_have_the_stem_of_the_output() {
     };
     fleet.script(
         "make",
-        r#"echo reads > "$1.bam"; touch "$1.bam.bai" "$1-log" unrelated"#,
+        r#"echo reads > "$1.bam"; touch "$1.bam.bai" "$1-log""#,
     );
     let call = |options: &str| {
         let ended = fleet.worker(&format!("run -S a --transfer --output {{}}.bam {options}"));
@@ -73,7 +73,7 @@ fn extra_files_come_back_on_request_if_they_have_the_stem_of_the_output() {
     call("--extra-files delete ./make ::: x");
     assert_eq!(fleet.listing(""), "make x.bam");
 
-    call("--extra-files keep ./make ::: y").says("also written `unrelated`,");
+    call("--extra-files keep ./make ::: y");
     assert_eq!(fleet.listing(""), "make x.bam y-log y.bam y.bam.bai");
 
     // An output must not count as complete if a part of its set cannot come back.
@@ -158,16 +158,27 @@ fn an_empty_output_does_not_stand_for_work_that_stays_on_the_host() {
         touch "$2""#,
     );
     fleet.sh("touch converted edited read removed");
-    let line = "--output done/{} ./work {} {out} ::: converted edited read removed";
+    let command = "--output done/{} ./work {} {out}";
 
-    let ended = fleet.worker(&format!("run -S a --transfer {line}"));
-    let mut ended = ended.expect(1).says("1 done, 3 failed");
-    for name in ["converted.png", "edited", "removed"] {
-        ended = ended.says(&format!("`{name}` on the host, and only its empty output"));
+    for (input, error) in [
+        ("converted", "`converted.png` on the host"),
+        ("edited", "`edited` on the host"),
+        (
+            "removed",
+            "`removed` on the host, and only its empty output",
+        ),
+    ] {
+        let ended = fleet.worker(&format!("run -S a --transfer {command} ::: {input}"));
+        ended.expect(1).says(error);
     }
+    fleet
+        .worker(&format!("run -S a --transfer {command} ::: read"))
+        .expect(0);
     assert_eq!(fleet.listing("done"), "read");
 
-    let discarding = format!("run -S a --transfer --extra-files delete {line}");
+    let discarding = format!(
+        "run -S a --transfer --extra-files delete {command} ::: converted edited read removed"
+    );
     fleet.worker(&discarding).expect(0);
     assert_eq!(fleet.listing("done"), "converted edited read removed");
 }

@@ -60,6 +60,17 @@ impl Contents {
         changes
     }
 
+    /// Whether `path` is, or contains, anything but a directory.
+    pub(super) fn has_files(&self, path: &Path) -> bool {
+        self.entries_from(path).any(|(_, entry)| !entry.is_dir())
+    }
+
+    /// Returns the entry at `root`, and all entries inside it.
+    fn entries_from(&self, root: &Path) -> impl Iterator<Item = (&PathBuf, &Metadata)> {
+        let following = self.0.range(root.to_owned()..);
+        following.take_while(move |(path, _)| path.starts_with(root))
+    }
+
     /// Whether `path` is a directory of a cache, or lies in one. A cache is never a command's work.
     fn is_in_cache(&self, path: &Path) -> bool {
         let mut directories = path
@@ -73,12 +84,7 @@ impl Contents {
 
     /// Whether `directory` has been created only to hold a cache, as `.cache` may be.
     fn holds_only_caches(&self, directory: &Path) -> bool {
-        let following = self.0.range(directory.to_owned()..);
-        let inside = || {
-            following
-                .clone()
-                .take_while(|(path, _)| path.starts_with(directory))
-        };
+        let inside = || self.entries_from(directory);
 
         inside().any(|(path, _)| self.is_in_cache(path))
             && inside().all(|(path, entry)| entry.is_dir() || self.is_in_cache(path))

@@ -16,7 +16,7 @@ mod workspace;
 
 pub(super) use arrival::Arrival;
 pub use control::Load;
-pub use parcel::{Parcel, Returned};
+pub use parcel::Parcel;
 pub use scratch::{Scratch, describe_full_disk};
 pub(super) use workspace::Workspace;
 

@@ -16,15 +16,6 @@ pub struct Parcel {
     arrival: Arrival,
     names: Vec<PathBuf>,
     report: CommandReport,
-    warning: Option<String>,
-}
-
-/// What has become of a successful command's files.
-pub struct Returned {
-    /// The answer of the user's machine. `None` without `--output`.
-    pub end: Option<AttemptEnd>,
-    /// The warning about files that have stayed behind, if one is due.
-    pub warning: Option<String>,
 }
 
 impl Parcel {
@@ -40,7 +31,6 @@ impl Parcel {
             arrival,
             names,
             report,
-            warning: selection.warning,
         }
     }
 
@@ -66,17 +56,15 @@ impl Parcel {
         }
     }
 
-    /// Sends the report and the files, and waits until the user's machine has committed or refused them.
-    pub fn send(mut self, must_stop: MustStop) -> Result<Returned, TransferError> {
+    /// Sends the report and the files, and waits until the user's machine has committed or refused them. Returns
+    /// its answer, or `None` if there is no output.
+    pub fn send(mut self, must_stop: MustStop) -> Result<Option<AttemptEnd>, TransferError> {
         self.arrival.stream.must_stop = must_stop;
         let sent = self.send_report();
 
         // Otherwise the report only serves for hints and estimates, so nothing depends on its arrival.
         if !self.needs_verdict() {
-            return Ok(Returned {
-                end: None,
-                warning: None,
-            });
+            return Ok(None);
         }
 
         match sent {
@@ -92,17 +80,13 @@ impl Parcel {
             self.arrival.stream.must_stop = Arc::new(|| false);
         }
 
-        let end = match self.arrival.stream.receive()? {
-            Verdict::Accepted => None,
-            Verdict::Ended(end) => Some(end),
-            Verdict::Missed(reason) => return Err(TransferError::Impossible(reason)),
-            Verdict::Elsewhere => return Err(TransferError::Elsewhere),
-            Verdict::NoRoom => return Err(TransferError::NoRoomForOutput),
-        };
-        Ok(Returned {
-            end,
-            warning: self.warning,
-        })
+        match self.arrival.stream.receive()? {
+            Verdict::Accepted => Ok(None),
+            Verdict::Ended(end) => Ok(Some(end)),
+            Verdict::Missed(reason) => Err(TransferError::Impossible(reason)),
+            Verdict::Elsewhere => Err(TransferError::Elsewhere),
+            Verdict::NoRoom => Err(TransferError::NoRoomForOutput),
+        }
     }
 
     fn send_report(&mut self) -> Result<(), TransferError> {

@@ -1,7 +1,7 @@
 //! Decides, without I/O, which files of a successful command return, and whether its work would vanish on the host.
 
 use super::contents::{Changes, Contents};
-use crate::output_file::{ExtraFiles, describe_undecided, enumerated, shown};
+use crate::output_file::{ExtraFiles, describe_undecided, enumerated, is_of_system, shown};
 use crate::transfer::error::TransferError;
 use crate::transfer::names::{below_directory, is_extra_of};
 use crate::transfer::settings::{OutputUse, TransferSettings};
@@ -27,8 +27,6 @@ pub(super) struct Selection {
     pub from_out: Vec<PathBuf>,
     /// The paths in the working directory.
     pub from_work: Vec<PathBuf>,
-    /// The warning about files that stay behind, if one is due.
-    pub warning: Option<String>,
 }
 
 impl Results<'_> {
@@ -41,57 +39,62 @@ impl Results<'_> {
         let mut beside_out = self.out.changes_since(&[]).created;
         let (mut selection, is_empty) = self.take_output(output, &mut beside_out)?;
 
-        match self.settings.extra_files {
-            Some(ExtraFiles::Delete) => return Ok(selection),
-            Some(ExtraFiles::Keep) => self.take_extras(output, &mut beside_out, &mut selection)?,
-            None => self.check_for_extras(output, &beside_out)?,
+        if self.settings.extra_files == Some(ExtraFiles::Delete) {
+            return Ok(selection);
+        }
+
+        let extras = self.take_extras(output, &mut beside_out);
+        let written = [&self.changes.changed[..], &self.changes.created].concat();
+        let lost = self.with_content(&beside_out, &written);
+
+        if self.settings.extra_files == Some(ExtraFiles::Keep) {
+            self.check_all_kept(&lost)?;
+            selection.from_out.extend(extras.from_out);
+            selection.from_work.extend(extras.from_work);
+        } else {
+            let keepable = self.with_content(&extras.from_out, &extras.from_work);
+            check_nothing_undecided(&keepable, &lost)?;
         }
 
         // An empty output only marks that the command has run, so its real work is whatever else it has done.
-        let Changes {
-            created,
-            changed,
-            removed,
-        } = self.changes;
-        let written = [beside_out, created, changed.clone()].concat();
         if is_empty {
-            let has_extras = selection.from_out.len() + selection.from_work.len() > 1;
-            let lost = if has_extras { changed } else { written.clone() };
-            fail_if_work_vanishes(&[lost, removed].concat())?;
-        }
-
-        if !written.is_empty() {
-            selection.warning = Some(format!(
-                "the command has also written {}, and such changes stay on the host and are deleted",
-                enumerated(&written)
-            ));
+            fail_if_work_vanishes(&[beside_out, written, self.changes.removed].concat())?;
         }
         Ok(selection)
     }
 
-    /// Fails if the command has written files that the `output` may need: those `beside_out`, and those that
-    /// `--extra-files keep` would bring back from beside the output's own name.
-    fn check_for_extras(&self, output: &Path, beside_out: &[PathBuf]) -> Result<(), TransferError> {
-        let has_content = |name: &&PathBuf| {
-            let mut files = self.out.0.iter().filter(|(_, file)| !file.is_dir());
-            files.any(|(path, _)| path.starts_with(name))
-        };
-        let beside_own_name = self
-            .changes
-            .created
-            .iter()
-            .filter(|path| self.is_extra(path, output));
+    /// Returns those of the names `beside_out` and the paths `in_work` that need a decision of the user's. As without
+    /// `--transfer`, empty directories and the system's own files do not.
+    fn with_content(&self, beside_out: &[PathBuf], in_work: &[PathBuf]) -> Vec<PathBuf> {
+        let beside_out = beside_out.iter().filter(|name| self.out.has_files(name));
+        let in_work = in_work.iter().filter(|path| self.work.has_files(path));
 
-        let extras: Vec<_> = beside_out
-            .iter()
-            .filter(has_content)
-            .chain(beside_own_name)
-            .cloned()
-            .collect();
-        if extras.is_empty() {
+        let paths = beside_out.chain(in_work);
+        paths.filter(|path| !is_of_system(path)).cloned().collect()
+    }
+
+    /// Fails if the command has written files that would be `lost` despite `--extra-files keep`.
+    fn check_all_kept(&self, lost: &[PathBuf]) -> Result<(), TransferError> {
+        if lost.is_empty() {
             return Ok(());
         }
-        Err(TransferError::HasExtraFiles(describe_undecided(&extras)))
+
+        let changed = self.with_content(&[], &self.changes.changed);
+        let reason = if changed.is_empty() {
+            format!(
+                "the command has written {}, but `--extra-files keep` brings back only files beside the output whose \
+                 names begin with its stem; rename the files, remove them before the command ends, or make the output a \
+                 directory",
+                enumerated(lost)
+            )
+        } else {
+            format!(
+                "the command has changed {} on the host, but `--extra-files keep` brings back no input or base file; \
+                 let the command change a copy, or leave out --transfer",
+                enumerated(&changed)
+            )
+        };
+        Err(TransferError::Impossible(reason))
     }
 
     /// Whether `path`, in the working directory, is beside the own name of `output` and begins with its stem.
@@ -172,29 +175,12 @@ impl Results<'_> {
         Ok((selection, file.is_file() && file.len() == 0))
     }
 
-    /// Moves the files that `--extra-files keep` brings back into `selection`: those beside the `output`, in either
-    /// place, whose names begin with its stem. Fails if the set would be incomplete.
-    fn take_extras(
-        &mut self,
-        output: &Path,
-        beside_out: &mut Vec<PathBuf>,
-        selection: &mut Selection,
-    ) -> Result<(), TransferError> {
-        let has_own_name = !selection.from_work.is_empty();
-        let own_name = below_directory(output);
-        let is_beside_own_name = |path: &Path| {
-            own_name
-                .as_ref()
-                .is_some_and(|own| own.parent() == path.parent())
-        };
-        let has_stem = |path: &Path| {
-            path.file_name()
-                .is_some_and(|name| is_extra_of(name, output))
-        };
-
-        let (kept, mut lost): (Vec<_>, Vec<_>) =
-            beside_out.drain(..).partition(|name| has_stem(name));
-        selection.from_out.extend(kept);
+    /// Takes the files that `--extra-files keep` brings back out of the changes and of `beside_out`: those beside the
+    /// `output`, in either place, whose names begin with its stem.
+    fn take_extras(&mut self, output: &Path, beside_out: &mut Vec<PathBuf>) -> Selection {
+        let from_out = beside_out
+            .extract_if(.., |name| is_extra_of(name.as_os_str(), output))
+            .collect();
 
         let has_free_name = |path: &Path| {
             path.file_name()
@@ -208,28 +194,27 @@ impl Results<'_> {
         for paths in [&mut self.changes.created, &mut self.changes.changed] {
             paths.retain(|path| !returning.contains(path));
         }
-        selection.from_work.extend(returning);
 
-        // Beside its own name a command may write anything, so only an empty set shows that files are missing.
-        if has_own_name && selection.from_work.len() == 1 {
-            lost.extend(
-                self.changes
-                    .created
-                    .iter()
-                    .filter(|path| is_beside_own_name(path))
-                    .cloned(),
-            );
+        Selection {
+            from_out,
+            from_work: returning.into_iter().collect(),
         }
-        if lost.is_empty() {
-            return Ok(());
-        }
-
-        Err(TransferError::Impossible(format!(
-            "the command has written {}, but `--extra-files keep` brings back only names that begin with the output's \
-             stem; rename the files, or make the output a directory",
-            enumerated(&lost)
-        )))
     }
+}
+
+/// Fails if a command without `--extra-files` has written further files. `keep` would bring back those that are
+/// `keepable`, but not those that would be `lost`.
+fn check_nothing_undecided(keepable: &[PathBuf], lost: &[PathBuf]) -> Result<(), TransferError> {
+    let error = match (keepable, lost) {
+        ([], []) => return Ok(()),
+        (_, []) => describe_undecided(keepable),
+        _ => format!(
+            "the command has created or changed {} on the host, and only its output comes back; write all results to \
+             {{out}}, which may be a directory, or discard such changes with `--extra-files delete`",
+            enumerated(&[keepable, lost].concat())
+        ),
+    };
+    Err(TransferError::HasExtraFiles(error))
 }
 
 /// Fails if a command with an empty output has `touched` files that do not come back.
