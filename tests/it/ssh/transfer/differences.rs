@@ -88,34 +88,10 @@ fn a_companion_travels_if_it_exists_and_counts_as_an_input_file() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn one_note_names_the_companions_that_stay_behind() {
-    let user = User::new();
-    let notes = |files: &str, arguments: &str| {
-        let ended = shell(&user, &format!("rm -f *; touch {files}; run {arguments}")).expect(0);
-        let lines = ended
-            .stderr
-            .lines()
-            .filter(|line| line.contains("may need"));
-        lines.map(str::to_owned).collect::<Vec<_>>()
-    };
-
-    let wal = notes("a.db a.db-wal b.db b.db-wal", "cat ::: a.db b.db");
-    assert!(
-        matches!(&wal[..], [note] if note.ends_with("add --transferfile '{}-wal'")),
-        "{wal:?}"
-    );
-    let index = notes("a ref.fa ref.fa.fai", "--basefile ref.fa cat ::: a");
-    assert!(
-        matches!(&index[..], [note] if note.ends_with("add --basefile ref.fa.fai")),
-        "{index:?}"
-    );
-
-    let none = notes(
-        "a.in a.csv a.in.out ab.in",
-        "--force --output {}.out cp {} {out} ::: a.in a.csv",
-    );
-    assert!(none.is_empty(), "{none:?}");
+fn a_file_that_is_only_named_like_an_input_draws_no_message() {
+    let script = "touch a.db a.db-wal a.txt ref.fa ref.fa.fai; run --basefile ref.fa cat ::: a.db";
+    let ended = shell(&User::new(), script).expect(0);
+    assert!(!ended.stderr.contains("travel"), "{ended}");
 }
 
 #[test]
@@ -269,17 +245,6 @@ fn one_slot_keeps_the_order_and_sees_the_outputs_of_earlier_inputs() {
 
 #[test]
 #[ignore = "slow"]
-fn a_companion_is_pointed_out_late_in_the_list_and_a_weak_sign_after_a_success() {
-    let script = "touch $(seq -f %g.db 120) z.db z.db-wal ref.fa; run true ::: *.db
-        run 'echo Failed to open the file ref.fa >&2; : {}' ::: 1.db";
-    let ended = shell(&User::new(), script).expect(0);
-    ended
-        .says("add --transferfile '{}-wal'")
-        .says("add --basefile ref.fa");
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_program_that_cannot_start_ends_the_job() {
     let script = "printf '#!/no/interpreter\\n' > program; chmod +x program; touch a b; run -j 1 ./program ::: a b";
     shell(&User::new(), script).expect(78);
@@ -305,16 +270,14 @@ fn a_missed_file_fails_an_input_that_is_a_directory() {
         "mkdir a; touch a/x notes; run --output {}.n 'cat notes {}/x | wc -l > {out}' ::: a";
     shell(&User::new(), script)
         .expect(1)
-        .says("--basefile notes");
+        .says("--basefile notes, once with --force");
 }
 
 #[test]
-fn a_template_that_never_matches_is_named_and_advice_includes_force() {
-    let script = "touch a b b.srt ref ref.fai; run --bf ref --tf '{}*.fq' --tf {}.srt --output {}.out cp {} {out} ::: a b";
-    let ended = shell(&User::new(), script)
-        .expect(0)
-        .says("*.fq`")
-        .says("ref.fai, once with --force");
+fn a_template_that_never_matches_is_named() {
+    let script =
+        "touch a b b.srt; run --tf '{}*.fq' --tf {}.srt --output {}.out cp {} {out} ::: a b";
+    let ended = shell(&User::new(), script).expect(0).says("*.fq`");
     assert_eq!(
         ended.stderr.matches("matched no file").count(),
         1,

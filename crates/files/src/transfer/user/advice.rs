@@ -1,14 +1,13 @@
 //! Tells the user, once each, what has stayed behind, and prints the warnings of `--output`.
 
 use super::Server;
-use super::companions::Companions;
-use crate::output_file::{ExtraFiles, Warning, enumerated};
+use crate::output_file::{Warning, enumerated};
 use crate::transfer::missing::Journey;
 use crate::transfer::missing::NO_SUCH_FILE;
-use crate::transfer::names::{self, below_directory};
+use crate::transfer::names::below_directory;
 use indicatif::DecimalBytes;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use wq_base::output::Report;
 use wq_base::{escape, read_bounded};
 
@@ -24,7 +23,6 @@ pub(super) struct Advice {
     pub report: Report,
     counts: HashMap<&'static str, u64>,
     remedies: BTreeSet<String>,
-    companions: Companions,
     /// For each `--transferfile` by its index, the first name that it has given, or `None` once it has named a file.
     unmatched: BTreeMap<usize, Option<PathBuf>>,
 }
@@ -35,7 +33,6 @@ impl Advice {
             report,
             counts: HashMap::new(),
             remedies: BTreeSet::new(),
-            companions: Companions::default(),
             unmatched: BTreeMap::new(),
         }
     }
@@ -87,25 +84,6 @@ impl Advice {
             && self.remedies.len() < MAX_HINTS
             && self.remedies.insert(journey.remedy(&names));
         is_new.then(|| format!("a command seems to miss {}", journey.describe(&names)))
-    }
-
-    /// Points out a file that is named like one of the `files` that travel. See [`Companions::find`].
-    fn on_departure(
-        &mut self,
-        journey: &Journey<'_>,
-        files: &[PathBuf],
-        is_own: impl Fn(&Path) -> bool,
-        is_listed: impl Fn(&Path, &[PathBuf]) -> bool,
-    ) {
-        let names = self
-            .companions
-            .find(journey.directory, files, is_own, is_listed);
-        if !names.is_empty() {
-            self.report.note(&format!(
-                "the command may need {}",
-                journey.describe(&names)
-            ));
-        }
     }
 
     /// Names the `files` that have been left out of an input.
@@ -190,60 +168,10 @@ impl Server {
         scripts.chain([line]).any(has_cd)
     }
 
-    /// Tells the user of files that seem to belong to the `existing` files of an input, and stay behind.
-    pub(super) fn advise(
-        &self,
-        journey: &Journey<'_>,
-        existing: &[PathBuf],
-        output: Option<&Path>,
-    ) {
-        let Server { settings, list, .. } = self;
-        let keeps_extras = settings.extra_files == Some(ExtraFiles::Keep);
-        let output = output.and_then(below_directory);
-
-        let is_input = |path: &Path| list.has(path.as_os_str().as_encoded_bytes());
-        let output_of = |input: &Path| {
-            let template = settings.output.as_ref()?.template();
-            below_directory(&template.path(input.as_os_str().as_encoded_bytes()).ok()?)
-        };
-
-        let is_part_of = |path: &Path, output: &Path| {
-            let name = below_directory(path).unwrap_or_default();
-            let is_extra = name
-                .file_name()
-                .is_some_and(|name| names::is_extra_of(name, output));
-            name == output || (keeps_extras && is_extra)
-        };
-        let is_own = |path: &Path| {
-            let name = below_directory(path).unwrap_or_default();
-            journey.sent.iter().any(|sent| name.starts_with(sent))
-                || output
-                    .as_ref()
-                    .is_some_and(|output| is_part_of(path, output))
-        };
-        let is_listed = |path: &Path, neighbours: &[PathBuf]| {
-            let is_made_from = |other: &PathBuf| {
-                output_of(other).is_some_and(|output| is_part_of(path, &output)) && is_input(other)
-            };
-            is_input(path) || neighbours.iter().any(is_made_from)
-        };
-
-        let (below, elsewhere): (Vec<_>, Vec<_>) = existing
-            .iter()
-            .cloned()
-            .partition(|path| below_directory(path).is_some());
-        let relative: Vec<_> = elsewhere
-            .into_iter()
-            .filter(|path| path.is_relative())
-            .collect();
-
-        let mut advice = self.advice();
-        advice.on_left_out(&relative, WHOLE_DIRECTORY);
-        advice.on_departure(
-            journey,
-            &[&below[..], &settings.base_files].concat(),
-            is_own,
-            is_listed,
-        );
+    /// Names those of the `existing` files of an input whose relative paths lead out of the working directory.
+    pub(super) fn warn_of_files_outside(&self, existing: &[PathBuf]) {
+        let is_outside = |path: &&PathBuf| path.is_relative() && below_directory(path).is_none();
+        let outside: Vec<_> = existing.iter().filter(is_outside).cloned().collect();
+        self.advice().on_left_out(&outside, WHOLE_DIRECTORY);
     }
 }

@@ -351,7 +351,7 @@ impl Exchange<'_> {
             has_output: output.is_some(),
             sent: names::outermost(names.iter().chain(server.settings.base())),
         };
-        server.advise(&journey, &existing, output);
+        server.warn_of_files_outside(&existing);
 
         let size = names
             .iter()

@@ -3,11 +3,10 @@
 //!
 //! Each request has a thread, so that no disk holds up the launcher. An `exchange` answers one `request`, once
 //! `placement` has asked the `dispatch` whether the input belongs on that host. `advice` tells the user what has stayed
-//! behind, such as an input's `companions`. `claims` keeps an input from running twice at once.
+//! behind. `claims` keeps an input from running twice at once.
 
 mod advice;
 mod claims;
-mod companions;
 mod dispatch;
 mod exchange;
 mod placement;
