@@ -10,20 +10,7 @@ use wq_base::quoted;
 use wq_template::Syntax;
 
 /// The system's words for a missing file, without the first letter, which some programs write in lower case.
-pub(super) const NO_SUCH_FILE: &str = "o such file";
-
-/// How programs may say that a file is missing, in lower case.
-const WEAK_SIGNS: [&str; 9] = [
-    "no such file",
-    "not found",
-    "cannot open",
-    "can't open",
-    "could not open",
-    "not exist",
-    "cannot find",
-    "failed to open",
-    "no module named",
-];
+const NO_SUCH_FILE: &str = "o such file";
 
 /// What tar writes between a name and the error.
 const TAR_ACTIONS: [&str; 2] = [": Cannot open", ": Cannot stat"];
@@ -60,20 +47,9 @@ impl Complaints {
         self.lines
     }
 
-    /// Whether the open line is a complaint. Weak signs may take only half of the room.
-    fn has_sign(&self) -> bool {
-        let has = |line: &[u8], sign: &str| memmem::find(line, sign.as_bytes()).is_some();
-        if self.lines.len() > MAX_COMPLAINTS / 2 {
-            return has(&self.open_line, NO_SUCH_FILE);
-        }
-
-        let line = self.open_line.to_ascii_lowercase();
-        WEAK_SIGNS.iter().any(|sign| has(&line, sign))
-    }
-
     fn end_line(&mut self) {
         let fits = self.lines.len() + self.open_line.len() < MAX_COMPLAINTS;
-        if fits && self.has_sign() {
+        if fits && is_complaint(&self.open_line) {
             self.lines.extend(self.open_line.trim_ascii_end());
             self.lines.push(b'\n');
         }
@@ -92,38 +68,15 @@ pub(super) struct Journey<'a> {
 }
 
 impl Journey<'_> {
-    /// Returns the files that have stayed behind, and of which a line of `complaints` says that there is no such file.
-    pub(super) fn surely_missed(&self, complaints: &str) -> Vec<PathBuf> {
-        // A command may remove an older file in any case, as a local run would have.
-        let lines = complaints
-            .lines()
-            .filter(|line| !line.contains("cannot remove") && !line.starts_with("rm: "));
+    /// Returns the files that have stayed behind, and of which a line of `stderr` says that there is no such file.
+    pub(super) fn missed(&self, stderr: &str) -> Vec<PathBuf> {
+        let lines = stderr.lines().filter(|line| is_complaint(line.as_bytes()));
 
         let names: BTreeSet<_> = lines
             .flat_map(subjects)
             .filter_map(|name| self.stayed_behind(name))
             .collect();
         names.into_iter().take(MAX_NAMED).collect()
-    }
-
-    /// Like [`Self::surely_missed`], or else returns a file that `stderr` mentions beside any sign of a missing file.
-    pub(super) fn perhaps_missed(&self, stderr: &str) -> Vec<PathBuf> {
-        let names = self.surely_missed(stderr);
-        if !names.is_empty() {
-            return names;
-        }
-
-        let lines = stderr.lines().filter(|line| {
-            let line = line.to_lowercase();
-            WEAK_SIGNS.iter().any(|sign| line.contains(sign))
-        });
-        let is_separator =
-            |c: char| c.is_whitespace() || QUOTES.contains(&c) || ":,()[]".contains(c);
-        let words = lines.flat_map(|line| line.split(is_separator));
-        words
-            .filter_map(|word| self.stayed_behind(word.trim_end_matches('.')))
-            .take(1)
-            .collect()
     }
 
     /// Names the missed files, and says how to send them.
@@ -181,6 +134,14 @@ impl Journey<'_> {
         let has_stayed = !self.sent.iter().any(overlaps) && self.directory.join(&name).exists();
         has_stayed.then_some(name)
     }
+}
+
+/// Whether `line` says that a file which the command needs does not exist.
+fn is_complaint(line: &[u8]) -> bool {
+    let has = |text: &str| memmem::find(line, text.as_bytes()).is_some();
+
+    // A command may remove an older file in any case, as a local run would have.
+    has(NO_SUCH_FILE) && !has("cannot remove") && !line.starts_with(b"rm: ")
 }
 
 /// Returns the texts in `line` that may be the name of which it says that there is no such file.
@@ -272,21 +233,11 @@ mod tests {
             ("x.py: section not found", None),
         ] {
             assert_eq!(
-                journey.surely_missed(stderr),
+                journey.missed(stderr),
                 Vec::from_iter(missed.map(PathBuf::from)),
                 "{stderr}"
             );
         }
-
-        assert_eq!(
-            journey.perhaps_missed("x.py not found"),
-            [Path::new("x.py")]
-        );
-        assert!(
-            journey
-                .perhaps_missed("x.py: line 3: syntax error")
-                .is_empty()
-        );
     }
 
     #[test]

@@ -71,9 +71,20 @@ fn a_success_that_has_missed_a_file_fails_at_once_with_the_way_out() {
 }
 
 #[test]
-fn a_weaker_sign_of_a_missing_file_fails_nothing() {
-    let script = "touch a config; run --quiet 'echo config not found >&2; { cat {} absent || true; } | wc -l' ::: a";
+fn a_complaint_about_a_file_that_is_missing_here_too_fails_nothing() {
+    let script = "touch a; run --quiet '{ cat {} absent || true; } | wc -l' ::: a";
     shell(&User::new(), script).expect(0);
+}
+
+#[test]
+fn other_errors_that_mention_a_file_draw_no_advice() {
+    for code in [0, 1] {
+        let script = format!(
+            "touch a config old; run 'echo key not found in config >&2; rm old; exit {code}; : {{}}' ::: a"
+        );
+        let ended = shell(&User::new(), &script).expect(code);
+        assert!(!ended.stderr.contains("--basefile"), "{ended}");
+    }
 }
 
 #[test]

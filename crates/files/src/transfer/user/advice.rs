@@ -3,7 +3,6 @@
 use super::Server;
 use crate::output_file::{Warning, enumerated};
 use crate::transfer::missing::Journey;
-use crate::transfer::missing::NO_SUCH_FILE;
 use crate::transfer::names::below_directory;
 use indicatif::DecimalBytes;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -50,22 +49,22 @@ impl Advice {
 
     /// Like [`Self::on_failure`], for a command that has succeeded despite its `complaints`.
     pub(super) fn on_complaints(&mut self, journey: &Journey<'_>, complaints: &str) {
+        let Some(line) = complaints.lines().next() else {
+            return;
+        };
         let hint = self.new_hint(journey, complaints);
 
-        match (
-            complaints.lines().find(|line| line.contains(NO_SUCH_FILE)),
-            hint,
-        ) {
-            (Some(line), hint) if self.count(NO_SUCH_FILE) == 1 => {
-                self.report.warn_always(&format!(
-                    "input `{}` counts as done, although its command said `{}`, so this result and others may be wrong; {}",
-                    escape(journey.body),
-                    escape(line.as_bytes()),
-                    hint.unwrap_or_else(|| journey.advice_to_add("any missing file with --basefile or --transferfile"))
-                ));
-            }
-            (_, Some(hint)) => self.report.note(&hint),
-            (_, None) => {}
+        if self.count("complaint") == 1 {
+            let remedy = hint.unwrap_or_else(|| {
+                journey.advice_to_add("any missing file with --basefile or --transferfile")
+            });
+            self.report.warn_always(&format!(
+                "input `{}` counts as done, although its command said `{}`, so this result and others may be wrong; {remedy}",
+                escape(journey.body),
+                escape(line.as_bytes()),
+            ));
+        } else if let Some(hint) = hint {
+            self.report.note(&hint);
         }
     }
 
@@ -79,7 +78,7 @@ impl Advice {
     }
 
     fn new_hint(&mut self, journey: &Journey<'_>, stderr: &str) -> Option<String> {
-        let names = journey.perhaps_missed(stderr);
+        let names = journey.missed(stderr);
         let is_new = !names.is_empty()
             && self.remedies.len() < MAX_HINTS
             && self.remedies.insert(journey.remedy(&names));

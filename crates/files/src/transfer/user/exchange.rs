@@ -387,7 +387,7 @@ impl Exchange<'_> {
         lock(&self.server.dispatch).on_output(success.size);
 
         // A pipeline succeeds even if its first command has missed a file.
-        let missed = journey.surely_missed(&success.complaints);
+        let missed = journey.missed(&success.complaints);
         if !missed.is_empty() && !self.server.may_change_directory() {
             let reason = format!("the command has missed {}", journey.describe(&missed));
             return self.stream.send(&Verdict::Missed(reason)).map(|()| None);
