@@ -173,6 +173,18 @@ fn empty_directories_and_removed_files_need_no_decision() {
 }
 
 #[test]
+fn a_marker_does_not_stand_for_an_empty_directory() {
+    for name in ["{}.d", "other"] {
+        let script = format!(
+            "touch a; run --output {{}}.done 'mkdir {name} && touch {{out}}; : {{}}' ::: a"
+        );
+        shell(&User::new(), &script)
+            .expect(1)
+            .says("--extra-files delete");
+    }
+}
+
+#[test]
 fn an_edit_in_place_fails_under_force() {
     let ended = shell(
         &User::new(),

@@ -52,7 +52,8 @@ impl Results<'_> {
             selection.from_out.extend(extras.from_out);
             selection.from_work.extend(extras.from_work);
         } else {
-            let keepable = self.with_content(&extras.from_out, &extras.from_work);
+            // A local run would leave even an empty directory beside the output's own name.
+            let keepable = [self.with_content(&extras.from_out, &[]), extras.from_work].concat();
             check_nothing_undecided(&keepable, &lost)?;
         }
 
