@@ -80,7 +80,7 @@ fn a_complaint_about_a_file_that_is_missing_here_too_fails_nothing() {
 fn other_errors_that_mention_a_file_draw_no_advice() {
     for code in [0, 1] {
         let script = format!(
-            "touch a config old; run 'echo key not found in config >&2; rm old; exit {code}; : {{}}' ::: a"
+            "touch a config old; run --retries 0 'echo key not found in config >&2; rm old; exit {code}; : {{}}' ::: a"
         );
         let ended = shell(&User::new(), &script).expect(code);
         assert!(!ended.stderr.contains("--basefile"), "{ended}");
