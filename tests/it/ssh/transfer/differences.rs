@@ -71,9 +71,20 @@ fn a_success_that_has_missed_a_file_fails_at_once_with_the_way_out() {
 }
 
 #[test]
-fn a_weaker_sign_of_a_missing_file_fails_nothing() {
-    let script = "touch a config; run --quiet 'echo config not found >&2; { cat {} absent || true; } | wc -l' ::: a";
+fn a_complaint_about_a_file_that_is_missing_here_too_fails_nothing() {
+    let script = "touch a; run --quiet '{ cat {} absent || true; } | wc -l' ::: a";
     shell(&User::new(), script).expect(0);
+}
+
+#[test]
+fn other_errors_that_mention_a_file_draw_no_advice() {
+    for code in [0, 1] {
+        let script = format!(
+            "touch a config old; run --retries 0 'echo key not found in config >&2; rm old; exit {code}; : {{}}' ::: a"
+        );
+        let ended = shell(&User::new(), &script).expect(code);
+        assert!(!ended.stderr.contains("--basefile"), "{ended}");
+    }
 }
 
 #[test]
@@ -88,56 +99,89 @@ fn a_companion_travels_if_it_exists_and_counts_as_an_input_file() {
 }
 
 #[test]
-#[ignore = "slow"]
-fn one_note_names_the_companions_that_stay_behind() {
-    let user = User::new();
-    let notes = |files: &str, arguments: &str| {
-        let ended = shell(&user, &format!("rm -f *; touch {files}; run {arguments}")).expect(0);
-        let lines = ended
-            .stderr
-            .lines()
-            .filter(|line| line.contains("may need"));
-        lines.map(str::to_owned).collect::<Vec<_>>()
-    };
-
-    let wal = notes("a.db a.db-wal b.db b.db-wal", "cat ::: a.db b.db");
-    assert!(
-        matches!(&wal[..], [note] if note.ends_with("add --transferfile '{}-wal'")),
-        "{wal:?}"
-    );
-    let index = notes("a ref.fa ref.fa.fai", "--basefile ref.fa cat ::: a");
-    assert!(
-        matches!(&index[..], [note] if note.ends_with("add --basefile ref.fa.fai")),
-        "{index:?}"
-    );
-
-    let none = notes(
-        "a.in a.csv a.in.out ab.in",
-        "--force --output {}.out cp {} {out} ::: a.in a.csv",
-    );
-    assert!(none.is_empty(), "{none:?}");
+fn a_file_that_is_only_named_like_an_input_draws_no_message() {
+    let script = "touch a.db a.db-wal a.txt ref.fa ref.fa.fai; run --basefile ref.fa cat ::: a.db";
+    let ended = shell(&User::new(), script).expect(0);
+    assert!(!ended.stderr.contains("travel"), "{ended}");
 }
 
 #[test]
-#[ignore = "slow"]
-fn a_marker_does_not_come_back_alone_and_a_changed_input_is_no_extra_file() {
+fn a_change_that_cannot_come_back_ends_the_run_until_the_user_discards_it() {
     let user = User::new();
-    let call = |arguments: &str| {
-        shell(
-            &user,
-            &format!("echo 1 > a.db; run --extra-files keep {arguments} ::: a.db"),
-        )
+    shell(&user, "mkdir d; echo 1 | tee a b d/x > base").expect(0);
+    let call = |options: &str, change: &str| {
+        let line = format!("'cp {{}} {{out}}; echo ran; {change}'");
+        let options = format!("-j 1 --bf base --tf d --output {{}}.out {options}");
+        shell(&user, &format!("run {options} {line} ::: a b"))
     };
 
-    call("--output done/{} 'gzip -c {} > {}.gz && touch {out}'")
-        .expect(1)
-        .says("only its empty output");
+    for (change, names) in [
+        ("echo 2 >> {}", "`a`"),
+        ("echo 2 >> base", "`base`"),
+        ("echo 2 > d/new", "`d/new`"),
+        ("echo 2 > {out//}/other", "`other`"),
+        ("echo 2 | tee {out}.idx > report", "`a.out.idx`, `report`"),
+    ] {
+        let ended = call("", change)
+            .expect(1)
+            .says(&format!("created or changed {names} on the host"))
+            .says("discard such changes with `--extra-files delete`");
+        assert_eq!(ended.stdout.lines().count(), 1, "{ended}");
+        assert!(!user.path("a.out").exists(), "{ended}");
+    }
 
-    let changed = call("--output {.}.csv 'echo 2 >> {}; wc -l {} > {out}'")
-        .expect(0)
-        .says("also written `a.db`");
-    assert!(!changed.stderr.contains("--extra-files keep"), "{changed}");
+    let discarded = call("--quiet --extra-files delete", "echo 2 | tee {} > report").expect(0);
+    assert_eq!(discarded.stderr, "");
+    assert_eq!(user.read("a") + &user.read("a.out"), "1\n1\n");
+}
+
+#[test]
+fn keep_fails_an_input_unless_all_that_it_has_written_comes_back() {
+    let user = User::new();
+    for (arguments, error) in [
+        (
+            "--output done/{} 'gzip -c {} > {}.gz && touch {out}'",
+            "has written `a.db.gz`, but",
+        ),
+        (
+            "--output {.}.csv 'wc -l {} | tee {out}.idx report > {out}'",
+            "has written `report`, but",
+        ),
+        (
+            "--output {.}.csv 'echo 2 >> {}; wc -l {} > {out}'",
+            "has changed `a.db` on the host",
+        ),
+    ] {
+        let script = format!("echo 1 > a.db; run --extra-files keep {arguments} ::: a.db");
+        shell(&user, &script).expect(1).says(error);
+    }
+
+    assert_eq!(shell(&user, "find . -type f").stdout, "./a.db\n");
     assert_eq!(user.read("a.db"), "1\n");
+}
+
+#[test]
+fn empty_directories_and_removed_files_need_no_decision() {
+    for option in ["", "--extra-files keep"] {
+        let script = format!(
+            "echo 1 > a
+            run --quiet {option} --output {{}}.out 'mkdir -p tmp/x; touch .nfs1; mv {{}} tmp/y; mv tmp/y {{out}}' ::: a
+            ls -A"
+        );
+        assert_eq!(stdout(&script), "a\na.out\n");
+    }
+}
+
+#[test]
+fn a_marker_does_not_stand_for_an_empty_directory() {
+    for name in ["{}.d", "other"] {
+        let script = format!(
+            "touch a; run --output {{}}.done 'mkdir {name} && touch {{out}}; : {{}}' ::: a"
+        );
+        shell(&User::new(), &script)
+            .expect(1)
+            .says("--extra-files delete");
+    }
 }
 
 #[test]
@@ -224,17 +268,6 @@ fn one_slot_keeps_the_order_and_sees_the_outputs_of_earlier_inputs() {
 
 #[test]
 #[ignore = "slow"]
-fn a_companion_is_pointed_out_late_in_the_list_and_a_weak_sign_after_a_success() {
-    let script = "touch $(seq -f %g.db 120) z.db z.db-wal ref.fa; run true ::: *.db
-        run 'echo Failed to open the file ref.fa >&2; : {}' ::: 1.db";
-    let ended = shell(&User::new(), script).expect(0);
-    ended
-        .says("add --transferfile '{}-wal'")
-        .says("add --basefile ref.fa");
-}
-
-#[test]
-#[ignore = "slow"]
 fn a_program_that_cannot_start_ends_the_job() {
     let script = "printf '#!/no/interpreter\\n' > program; chmod +x program; touch a b; run -j 1 ./program ::: a b";
     shell(&User::new(), script).expect(78);
@@ -260,16 +293,14 @@ fn a_missed_file_fails_an_input_that_is_a_directory() {
         "mkdir a; touch a/x notes; run --output {}.n 'cat notes {}/x | wc -l > {out}' ::: a";
     shell(&User::new(), script)
         .expect(1)
-        .says("--basefile notes");
+        .says("--basefile notes, once with --force");
 }
 
 #[test]
-fn a_template_that_never_matches_is_named_and_advice_includes_force() {
-    let script = "touch a b b.srt ref ref.fai; run --bf ref --tf '{}*.fq' --tf {}.srt --output {}.out cp {} {out} ::: a b";
-    let ended = shell(&User::new(), script)
-        .expect(0)
-        .says("*.fq`")
-        .says("ref.fai, once with --force");
+fn a_template_that_never_matches_is_named() {
+    let script =
+        "touch a b b.srt; run --tf '{}*.fq' --tf {}.srt --output {}.out cp {} {out} ::: a b";
+    let ended = shell(&User::new(), script).expect(0).says("*.fq`");
     assert_eq!(
         ended.stderr.matches("matched no file").count(),
         1,

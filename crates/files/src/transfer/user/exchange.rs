@@ -351,7 +351,7 @@ impl Exchange<'_> {
             has_output: output.is_some(),
             sent: names::outermost(names.iter().chain(server.settings.base())),
         };
-        server.advise(&journey, &existing, output);
+        server.warn_of_files_outside(&existing);
 
         let size = names
             .iter()
@@ -387,7 +387,7 @@ impl Exchange<'_> {
         lock(&self.server.dispatch).on_output(success.size);
 
         // A pipeline succeeds even if its first command has missed a file.
-        let missed = journey.surely_missed(&success.complaints);
+        let missed = journey.missed(&success.complaints);
         if !missed.is_empty() && !self.server.may_change_directory() {
             let reason = format!("the command has missed {}", journey.describe(&missed));
             return self.stream.send(&Verdict::Missed(reason)).map(|()| None);
