@@ -86,12 +86,12 @@ impl Leftovers<'_, '_> {
         self.child.has_open_stdout()
     }
 
-    /// A plain worker does not own its stdout, so it only warns if a process has kept that stream.
+    /// A plain worker only warns that it drops the output of a leftover process.
     fn warn_of_late_output(&mut self) {
         self.read_while(SPAWN_TIME, |leftovers| leftovers.child.has_open_output());
 
         // After so short a wait, an open pipe alone may only mean that the machine is busy.
-        if self.child.has_open_stdout() && session::has_live_members(self.child.pid()) {
+        if self.child.has_open_output() && session::has_live_members(self.child.pid()) {
             self.slot.warn_once(LATE_OUTPUT);
         }
     }
