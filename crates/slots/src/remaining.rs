@@ -26,10 +26,14 @@ pub(super) fn await_processes(slot: &Slot, shell: Pid, mut step: impl FnMut()) {
 
     // After a guard, the readers of the pipe find the end of their input, and usually exit by themselves.
     if !control.is_terminating() && terminating_signal(shell) == Some(GUARD_SIGNAL.as_raw()) {
-        wait(slot, shell, || {
+        let are_gone = wait(slot, shell, || {
             step();
             !control.is_terminating()
         });
+        if are_gone {
+            return;
+        }
+
         if !control.is_terminating() {
             control.signal(Signal::TERM);
         }
@@ -43,13 +47,25 @@ pub(super) fn await_processes(slot: &Slot, shell: Pid, mut step: impl FnMut()) {
     }
 }
 
-/// Calls `step` until the session of `shell` is empty, `--kill-after` has passed, or `step` returns false.
-fn wait(slot: &Slot, shell: Pid, mut step: impl FnMut() -> bool) {
+/// Calls `step` until the session of `shell` is empty, `--kill-after` has passed, or `step` returns false. Returns whether
+/// the session is empty.
+fn wait(slot: &Slot, shell: Pid, mut step: impl FnMut() -> bool) -> bool {
     let mut waited = Duration::ZERO;
-    while waited < slot.command().kill_after() && session::has_live_members(shell) {
+    let mut remaining = Vec::new();
+
+    loop {
+        // A search costs as much as the machine has processes, so it is repeated only when those that it found are gone.
+        remaining.retain(|process| session::is_alive(*process));
+        if remaining.is_empty() {
+            remaining = session::live_members(shell).collect();
+        }
+        if remaining.is_empty() {
+            return true;
+        }
+
         let start = Instant::now();
-        if !step() {
-            return;
+        if waited >= slot.command().kill_after() || !step() {
+            return false;
         }
 
         waited += start.elapsed().min(MAX_STEP);

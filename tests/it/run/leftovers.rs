@@ -54,6 +54,16 @@ fn an_output_that_is_still_written_gets_no_name_and_its_source_stays() {
 }
 
 #[test]
+fn the_guard_of_an_abandoned_substitution_fails_nothing() {
+    let user = user();
+    let line = format!("{{ head -n 1 <(cat {{}}; {STAY}); }} > first");
+
+    user.bash(&format!("worker run '{line}' ::: data"))
+        .expect(0);
+    assert_eq!(fs::read_to_string(user.path("first")).unwrap(), "text\n");
+}
+
+#[test]
 fn a_daemon_that_holds_only_stderr_fails_nothing() {
     let user = user();
     let line = format!("cp data {{out}}; ({STAY}) < {{out}} > /dev/null & echo {{}}");

@@ -83,7 +83,9 @@ impl Leftovers<'_, '_> {
         } else if self.child.has_open_output() {
             self.slot.record_daemon();
         }
-        self.child.has_open_stdout()
+
+        let stdout = self.child.stdout_inode();
+        stdout.is_some_and(|inode| !writers::is_only_saved(inode, self.started))
     }
 
     /// A plain worker only warns that it drops the output of a leftover process.
@@ -91,7 +93,8 @@ impl Leftovers<'_, '_> {
         self.read_while(SPAWN_TIME, |leftovers| leftovers.child.has_open_output());
 
         // After so short a wait, an open pipe alone may only mean that the machine is busy.
-        if self.child.has_open_output() && session::has_live_members(self.child.pid()) {
+        if self.child.has_open_output() && session::live_members(self.child.pid()).next().is_some()
+        {
             self.slot.warn_once(LATE_OUTPUT);
         }
     }
@@ -109,7 +112,7 @@ impl Leftovers<'_, '_> {
 
         let mut found = Vec::new();
         self.read_while(TIMEOUT, |leftovers| {
-            found = writers::find(directory, leftovers.started);
+            found = writers::of_directory(directory, leftovers.started);
             !found.is_empty()
         });
         found

@@ -194,6 +194,10 @@ impl Child {
         Some(self.stdin.as_ref()?.metadata().ok()?.ino())
     }
 
+    pub(crate) fn stdout_inode(&self) -> Option<u64> {
+        Some(self.stdout.as_ref()?.metadata().ok()?.ino())
+    }
+
     /// Returns how many bytes wait in the stdin pipe, or 0 if that is unknown.
     pub(crate) fn unread_input(&self) -> u64 {
         let pipe = self.retained_stdin.as_ref().or(self.stdin.as_ref());

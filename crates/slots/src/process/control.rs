@@ -6,6 +6,7 @@ use super::spawn::wait_for;
 use super::suspension::Suspension;
 use super::watchdog::{Registration, WatchdogEntry};
 use crate::ExitStatus;
+use crate::guards::GUARD_SIGNAL;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -173,9 +174,12 @@ impl Control {
 
 /// Whether the exited but unreaped process `leader` died of a signal such as KILL or SEGV. The caller must then kill
 /// its children, or they would still run during the task's next attempt. A stop signal such as TERM is not a crash,
-/// because the children may have received it too and be saving their work.
+/// because the children may have received it too and be saving their work. Nor is the signal of a guard, after which the
+/// slot has dealt with the children already.
 fn has_crashed(leader: Pid) -> bool {
-    terminating_signal(leader).is_some_and(|signal| !ExitStatus::Signal(signal).is_stop())
+    terminating_signal(leader).is_some_and(|signal| {
+        !ExitStatus::Signal(signal).is_stop() && signal != GUARD_SIGNAL.as_raw()
+    })
 }
 
 /// Returns the signal of which the exited but unreaped process `leader` has died, if any.

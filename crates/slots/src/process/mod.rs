@@ -3,7 +3,7 @@
 //! - `spawn` starts a process, and `child` exchanges data with it;
 //! - `control` lets any thread signal a slot's command, and `deadline` does so when time is up;
 //! - `session` finds a command's processes, and `activity`, `input_wait` and `readiness` observe them;
-//! - `script` ends the shells of a line after a failure in a pipe, and `writers` finds who still writes to a directory;
+//! - `script` ends the shells of a line after a failure in a pipe, and `writers` finds who still writes after a command;
 //! - `watchdog` terminates them if the worker dies, and lets `witness` detect a signal that was sent to all processes.
 
 pub(crate) mod activity;

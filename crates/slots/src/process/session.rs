@@ -12,7 +12,7 @@ use wq_base::system::process_stat;
 
 /// The maximum number of scans for a command's process groups when sending KILL or STOP. Each further scan catches the
 /// groups that were created during the previous scan.
-pub(super) const KILL_ROUNDS: usize = 8;
+const KILL_ROUNDS: usize = 8;
 
 /// If a task's command has itself started a `worker run`, this is how long to wait for that nested run to suspend
 /// itself after TSTP. A run that uses SSH hosts needs 750 ms. The wait must be limited, because a run that has not
@@ -85,11 +85,13 @@ pub(crate) fn members(leaders: &HashSet<Pid>) -> impl Iterator<Item = Pid> {
     all_processes().filter(|pid| leader_of(*pid).is_some_and(|leader| leaders.contains(&leader)))
 }
 
-/// Whether the session of `leader` has a process that has not exited.
-pub(crate) fn has_live_members(leader: Pid) -> bool {
-    members(&[leader].into())
-        .filter_map(process_stat)
-        .any(|stat| stat.state != 'Z')
+/// Returns the processes in the session of `leader` that have not exited.
+pub(crate) fn live_members(leader: Pid) -> impl Iterator<Item = Pid> {
+    all_processes().filter(move |pid| leader_of(*pid) == Some(leader) && is_alive(*pid))
+}
+
+pub(crate) fn is_alive(pid: Pid) -> bool {
+    process_stat(pid).is_some_and(|stat| stat.state != 'Z')
 }
 
 /// Returns the commands that this worker is starting. Each has a copy of the worker's descriptors until it calls `exec`.

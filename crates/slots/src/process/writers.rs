@@ -1,22 +1,60 @@
-//! Finds the processes that still write to the files of a command that has exited. This needs Linux's `/proc`.
+//! Finds the processes that still write to the files or the stdout of a command that has exited. This needs Linux's `/proc`.
 
 use super::session::all_processes;
 use procfs_core::{FromRead as _, Uptime};
 use rustix::param::clock_ticks_per_second;
 use rustix::process::Pid;
-use std::fs;
+use std::collections::BTreeMap;
+use std::fs::{self, DirEntry};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use wq_base::system::process_stat;
 
 /// Allows for the coarse clocks of `/proc`.
 const CLOCK_TOLERANCE: Duration = Duration::from_millis(100);
 
+/// The first descriptor in which a shell saves a stream that it redirects.
+const FIRST_SAVED: u32 = 10;
+
 /// Returns the processes that have a file in `directory` open for writing, and have begun since the command `started`.
-pub(crate) fn find(directory: &Path, started: Instant) -> Vec<Pid> {
-    let (Ok(directory), Ok(uptime)) = (directory.canonicalize(), Uptime::from_file("/proc/uptime"))
-    else {
+pub(crate) fn of_directory(directory: &Path, started: Instant) -> Vec<Pid> {
+    let Ok(directory) = directory.canonicalize() else {
+        return Vec::new();
+    };
+
+    let writes_there = |pid: &Pid| {
+        written_files(*pid)
+            .values()
+            .any(|file| file.starts_with(&directory))
+    };
+    begun_since(started)
+        .into_iter()
+        .filter(writes_there)
+        .collect()
+}
+
+/// Whether the pipe with this `inode` is held only as a saved stream, by subshells that write into other pipes. In
+/// `{ head <(slow); } > file`, the guard of `slow` inherits such a copy of the line's stdout, and never uses it.
+pub(crate) fn is_only_saved(inode: u64, started: Instant) -> bool {
+    let pipe = PathBuf::from(format!("pipe:[{inode}]"));
+    let processes = begun_since(started).into_iter().map(written_files);
+    let holders: Vec<_> = processes
+        .filter(|files| files.values().any(|file| *file == pipe))
+        .collect();
+
+    let has_only_saved = |files: &BTreeMap<u32, PathBuf>| {
+        // A process that exits during the search may show no stdout.
+        let is_piped = files
+            .get(&1)
+            .is_none_or(|stdout| stdout.to_string_lossy().starts_with("pipe:"));
+        is_piped && files.range(..FIRST_SAVED).all(|(_, file)| *file != pipe)
+    };
+    !holders.is_empty() && holders.iter().all(has_only_saved)
+}
+
+fn begun_since(started: Instant) -> Vec<Pid> {
+    let Ok(uptime) = Uptime::from_file("/proc/uptime") else {
         return Vec::new();
     };
     let start = uptime
@@ -26,24 +64,24 @@ pub(crate) fn find(directory: &Path, started: Instant) -> Vec<Pid> {
 
     let is_later =
         |pid: &Pid| process_stat(*pid).is_some_and(|stat| u128::from(stat.starttime) >= first_tick);
-    all_processes()
-        .filter(is_later)
-        .filter(|pid| writes_in(*pid, &directory))
-        .collect()
+    all_processes().filter(is_later).collect()
 }
 
-fn writes_in(process: Pid, directory: &Path) -> bool {
-    let descriptors = fs::read_dir(format!("/proc/{process}/fd"));
-    descriptors
+/// Returns the files that `process` has open for writing, by their descriptors.
+fn written_files(process: Pid) -> BTreeMap<u32, PathBuf> {
+    let links = fs::read_dir(format!("/proc/{process}/fd"))
         .into_iter()
         .flatten()
-        .flatten()
-        .any(|descriptor| {
-            // The permissions of the link show how its file was opened.
-            let is_writable = descriptor
-                .metadata()
-                .is_ok_and(|link| link.permissions().mode() & 0o200 != 0);
-            is_writable
-                && fs::read_link(descriptor.path()).is_ok_and(|file| file.starts_with(directory))
-        })
+        .flatten();
+
+    // The permissions of a link show how its file was opened.
+    let is_writable = |link: &DirEntry| {
+        link.metadata()
+            .is_ok_and(|link| link.permissions().mode() & 0o200 != 0)
+    };
+    let entry = |link: DirEntry| {
+        let descriptor = link.file_name().to_str()?.parse().ok()?;
+        Some((descriptor, fs::read_link(link.path()).ok()?))
+    };
+    links.filter(is_writable).filter_map(entry).collect()
 }
