@@ -34,11 +34,10 @@ enum Open {
     Case,
 }
 
-/// What the operator of a redirection does.
-struct Redirection {
+/// The operator of a redirection.
+struct Redirection<'a> {
+    text: &'a [u8],
     inline_text: Option<InlineText>,
-    /// Whether the operator is `>&`.
-    duplicates_descriptor: bool,
 }
 
 /// Text within the command line that a redirection puts on stdin.
@@ -238,11 +237,7 @@ impl<'a> Scanner<'a> {
                 // A process substitution is a word, not a redirection.
                 [b'<' | b'>', b'(', ..] => words.push(self.word_token(tokens)?),
                 [b'<' | b'>', ..] | [b'0'..=b'9' | b'&', b'<' | b'>', ..] => {
-                    tokens.push(Token {
-                        kind: Kind::Redirection,
-                        from_end: self.rest.len(),
-                    });
-                    documents.extend(self.redirection(&words)?);
+                    documents.extend(self.redirection(&words, tokens)?);
                 }
                 [] | [b'\n' | b';' | b'&' | b'|' | b'(' | b')', ..] => return Ok(words),
                 _ => {
@@ -295,9 +290,15 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Scans a redirection of the command that starts with `words`. If it is `<<`, returns the here-document that will
-    /// follow.
-    fn redirection(&mut self, words: &[Word]) -> Scan<Option<HereDocument>> {
+    /// Scans a redirection of the command that starts with `words`, and adds it to `tokens`. If it is `<<`, returns the
+    /// here-document that will follow.
+    fn redirection(
+        &mut self,
+        words: &[Word],
+        tokens: &mut Vec<Token>,
+    ) -> Scan<Option<HereDocument>> {
+        let from_end = self.rest.len();
+        let descriptor = self.take_while(|byte| byte.is_ascii_digit() || byte == b'&');
         let operator = self.redirection_operator();
 
         // Scan the word after the operator. `typed` is that word with its quotes.
@@ -305,9 +306,16 @@ impl<'a> Scanner<'a> {
         let start = self.rest;
         let target = self.word()?;
         let typed = &start[..start.len() - self.rest.len()];
-        if operator.duplicates_descriptor && target.has_input() {
+        if operator.text == b">&" && target.has_input() {
             return Err("bash expands the name after `>&` twice; write `> FILE 2>&1`");
         }
+
+        let kind = Kind::Redirection {
+            descriptor: descriptor.to_vec(),
+            operator: operator.text.to_vec(),
+            target: target.text.clone(),
+        };
+        tokens.push(Token { kind, from_end });
 
         let is_script = usage::reads_script(words);
         if operator.inline_text == Some(InlineText::String) && target.has_input() {
@@ -332,10 +340,8 @@ impl<'a> Scanner<'a> {
         }))
     }
 
-    /// Scans the operator of a redirection, with any file descriptor before it, as in `2>`.
-    fn redirection_operator(&mut self) -> Redirection {
-        self.take_while(|byte| byte.is_ascii_digit() || byte == b'&');
-
+    fn redirection_operator(&mut self) -> Redirection<'a> {
+        let start = self.rest;
         let inline_text = if self.eat("<<<") {
             Some(InlineText::String)
         } else if self.eat("<<") {
@@ -345,10 +351,10 @@ impl<'a> Scanner<'a> {
             None
         };
 
-        let symbols = self.take_while(|byte| b"<>&|".contains(&byte));
+        self.take_while(|byte| b"<>&|".contains(&byte));
         Redirection {
+            text: &start[..start.len() - self.rest.len()],
             inline_text,
-            duplicates_descriptor: symbols == b">&",
         }
     }
 

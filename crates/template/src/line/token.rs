@@ -17,8 +17,14 @@ pub(super) enum Kind {
         /// Whether `(` follows without a space, as in `a=(1 2)` and `@(a|b)`.
         touches_parenthesis: bool,
     },
-    /// A redirection with its target.
-    Redirection,
+    Redirection {
+        /// What stands before the operator: a number, `&` or nothing.
+        descriptor: Vec<u8>,
+        /// Such as `>`, `>>`, `>|`, `>&` or `<<<`.
+        operator: Vec<u8>,
+        /// The text of the word after the operator, as in `Word::text`.
+        target: Vec<u8>,
+    },
     /// `(( … ))`.
     Arithmetic,
     /// One of `;&|()` or a newline. A longer operator such as `&&` is several tokens.

@@ -117,10 +117,10 @@ impl<'a> Parser<'a> {
     fn read(&mut self, token: &Token) {
         match token.kind {
             Kind::Word { .. } => self.read_word(token),
-            Kind::Redirection if self.awaits_command() => {
+            Kind::Redirection { .. } if self.awaits_command() => {
                 self.set_command(Command::Begun(self.at - 1));
             }
-            Kind::Redirection => {}
+            Kind::Redirection { .. } => {}
             Kind::Arithmetic => self.set_command(Command::OtherCompound),
             Kind::Operator(b'(') => self.read_parenthesis(),
             Kind::Operator(b')') => self.close(),
