@@ -15,63 +15,29 @@ const QUOTING_HINT: &str = "an unclosed `{` is passed as it is; quote a field na
 const LOG_DIR_HINT: &str = "--log-dir takes no placeholders, so all logs go to a directory with \
     exactly that name; to find a task's log by its body, use `worker logs TEXT`";
 
-/// Returns hints on what to type instead of text that is passed literally, such as `{%}`, `{1}` without `--colsep`,
-/// or an unquoted field name.
-pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec<String> {
+/// Returns a hint on what to type instead of `{%}` or an unquoted field name, which are passed literally.
+pub fn literal_placeholder_hint(arguments: &[OsString], syntax: &Syntax) -> Option<&'static str> {
     let syntax = syntax.base();
-    let candidates = || {
-        arguments
-            .iter()
-            .flat_map(|argument| braced_texts(argument.as_encoded_bytes()))
-            .map(|(_, text)| text)
-    };
-    let mut hints = Vec::new();
 
     let is_slot_literal = !matches!(syntax, Syntax::Custom(_) | Syntax::Lists { .. });
-    if is_slot_literal && candidates().any(|text| text == "%") {
-        hints.push(SLOT_HINT.to_owned());
+    if is_slot_literal && texts_in_braces(arguments).any(|text| text == "%") {
+        return Some(SLOT_HINT);
     }
 
-    // `{1}` in a command that has neither columns nor lists.
-    let is_position = |text: &str| column_number(split_modifier(text).0).is_some();
-    if *syntax == Syntax::Standard
-        && let Some(column) = candidates().find(|text| is_position(text))
-    {
-        hints.push(format!(
-                "`{{{column}}}` is passed as it is; add --colsep STR to split the body into columns, or write \
-                 `{{}}` for the whole body"
-            ));
-    }
+    let has_split_field = *syntax == Syntax::Fields && arguments.iter().any(has_unclosed_field);
+    has_split_field.then_some(QUOTING_HINT)
+}
 
-    // `{3}` in a command that has only two lists.
-    let has_numbered_lists = matches!(syntax, Syntax::Lists { custom: None, .. });
-    if has_numbered_lists {
-        let is_unfilled = |text: &&str| {
-            is_position(text) && !syntax.has_placeholder(format!("{{{text}}}").as_bytes())
-        };
-        if let Some(text) = candidates().find(is_unfilled) {
-            hints.push(format!(
-                "`{{{text}}}` is passed as it is, because no list has that number; columns need --colsep STR"
-            ));
-        }
-    }
+/// Whether `arguments` have a text such as `{1}` or `{2.}`, which `syntax` passes literally because it has neither
+/// columns nor lists.
+pub fn lacks_positions(arguments: &[OsString], syntax: &Syntax) -> bool {
+    let is_position = |text| column_number(split_modifier(text).0).is_some();
+    *syntax.base() == Syntax::Standard && texts_in_braces(arguments).any(is_position)
+}
 
-    // `{-1}` in a command that has columns or lists.
-    let has_positions = has_numbered_lists || matches!(syntax, Syntax::Columns { .. });
-    if has_positions {
-        let is_negative = |text: &&str| text.strip_prefix('-').is_some_and(is_position);
-        if let Some(text) = candidates().find(is_negative) {
-            hints.push(format!(
-                "`{{{text}}}` is passed as it is, because negative positions are not supported"
-            ));
-        }
-    }
-
-    if *syntax == Syntax::Fields && arguments.iter().any(has_unclosed_field) {
-        hints.push(QUOTING_HINT.to_owned());
-    }
-
-    hints
+fn texts_in_braces(arguments: &[OsString]) -> impl Iterator<Item = &str> {
+    let arguments = arguments.iter().map(|word| word.as_encoded_bytes());
+    arguments.flat_map(braced_texts).map(|(_, text)| text)
 }
 
 /// Returns a warning if `directory`, the value of `--log-dir`, seems to contain a placeholder.

@@ -31,7 +31,7 @@ mod values;
 pub use display::CommandDisplay;
 pub use expand::Arguments;
 pub use group::{group_mistake, inline_script_mistake, parameter_mistake};
-pub use hints::{literal_placeholder_hints, log_dir_hint};
+pub use hints::{lacks_positions, literal_placeholder_hint, log_dir_hint};
 pub use line::{Dialect, Evaluation, GuardedScript, Line, Variable, guard, take_pipe_failure};
 pub use literal::{
     has_placeholder_in_name, literal_first_value, negative_position, writes_to_literal_out,

@@ -256,12 +256,16 @@ fn quoted_csv_is_recognised() {
 
 #[test]
 fn hints_spare_shell_parameters_and_regular_expressions() {
-    let count = |word: &str, syntax| literal_placeholder_hints(&[word.into()], &syntax).len();
-    assert_eq!(count("{%} out/{1.} {2}", Syntax::Standard), 2);
-    assert_eq!(count(r"${1} [0-9]{4} \d{2}", Syntax::Standard), 0);
-    assert_eq!(count("{1}", columns(",")), 0);
-    assert_eq!(count("in/{File", Syntax::Fields), 1);
-    assert_eq!(count("{File name} {{x", Syntax::Fields), 0);
+    let has_hint = |word: &str, syntax| literal_placeholder_hint(&[word.into()], &syntax).is_some();
+    assert!(has_hint("gpu{%}", Syntax::Standard));
+    assert!(!has_hint("HEAD@{1} a{2} ${%}", Syntax::Standard));
+    assert!(has_hint("in/{File", Syntax::Fields));
+    assert!(!has_hint("{File name} {{x", Syntax::Fields));
+
+    let lacks = |word: &str, syntax| lacks_positions(&[word.into()], &syntax);
+    assert!(lacks("out/{1.}", Syntax::Standard));
+    assert!(!lacks(r"${1} [0-9]{4} \d{2}", Syntax::Standard));
+    assert!(!lacks("{1}", columns(",")));
 }
 
 #[test]

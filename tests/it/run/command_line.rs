@@ -141,26 +141,10 @@ fn the_example_of_each_tip_works() {
 fn what_parallel_reads_differently_runs_directly_with_a_warning() {
     let user = User::new();
     for (line, command, warning) in [
-        (
-            "flock l sh -c f ::: a",
-            "flock l sh -c f a",
-            "may never see its input",
-        ),
-        (
-            r"echo {} \; date ::: a",
-            "echo a ';' date",
-            "not an operator",
-        ),
-        ("cat '<' {} ::: a", "cat '<' a", "not an operator"),
-        ("cat {} '>o/{}' ::: a", "cat a '>o/'a", "not an operator"),
-        ("cat {} '2>&1' b ::: a", "cat a '2>&1' b", "not an operator"),
-        ("cp '-i {} x' ::: a", "cp '-i 'a' x'", "a single argument"),
-        ("cp {} '$HOME' ::: a", "cp a '$HOME'", "passed as it is"),
         (r"-0 wc ::: $'a\nb'", r"wc $'a\012b'", ""),
         ("-q cmp wc ::: a", "wc a", "--quote"),
         ("-I @ cp @ {.} ::: a", "cp a '{.}'", "because of -I"),
         ("-I % cp % {%} ::: a", "cp a '{'a'}'", "not the slot"),
-        ("-C , echo {} ::: a,b", "echo 'a,b'", "the whole line"),
         ("grep -c '>' {} ::: a", "grep -c '>' a", ""),
         ("cut {} -d '|' -f 2 ::: a", "cut a -d '|' -f 2", ""),
         (r"find {} -exec wc {} \; ::: a", "find a -exec wc a ';'", ""),
@@ -172,6 +156,29 @@ fn what_parallel_reads_differently_runs_directly_with_a_warning() {
         assert_eq!(ended.stdout, format!("{command}\n"), "{ended}");
         assert_eq!(ended.stderr.is_empty(), warning.is_empty(), "{ended}");
         ended.says(warning);
+    }
+}
+
+#[test]
+fn a_right_line_draws_no_warning() {
+    let user = User::new();
+    for line in [
+        r#"true -c '"country": "DE"' ::: a"#,
+        "true :memory: '.import --csv {} t' 'select 1 where 7 > 5' ::: a",
+        "true -H 'X-File: {}' '$HOME' ::: a",
+        "true diff HEAD@{1} -- {} ::: a",
+        "true diff @{-1} {1} {2} ::: a ::: b",
+        "true -E 'a{3}' ::: a",
+        "true -E 'a{3}' ::: a ::: b",
+        "--stdin true , ';' ::: a",
+        "true 5 '<' {} ::: 7",
+        "sh -c 'for f; do :; done' sh ::: a",
+        "'true {} ${PARALLEL_SEQ-}' ::: a",
+        "-C , true {1} {} ::: a,b",
+        "-I @@ true @@ -x mv {} {.} ::: a",
+    ] {
+        let ended = user.bash(&format!("worker run {line}")).expect(0);
+        assert!(!ended.stderr.contains("warning"), "{ended}");
     }
 }
 

@@ -74,19 +74,6 @@ fn no_message_in_a_log_repeats_the_command() {
 
 /// The arguments of `worker` for each message that is about one word, with what the message says in a log.
 const WORDS: &[(&str, &str)] = &[
-    // Warnings about an argument.
-    (
-        r#"run true -d '{"key": "SECRET", "q": "{}"}' ::: a"#,
-        "word 3 of COMMAND is a single argument",
-    ),
-    (
-        r#"run true '"SECRET"' ::: a"#,
-        "word 2 of COMMAND is passed as it is",
-    ),
-    (
-        "run true {} '>SECRET{}' ::: a",
-        "word 3 of COMMAND is an argument, not an operator",
-    ),
     // A program that cannot run.
     (
         "-- './post -H SECRET'",

@@ -80,8 +80,6 @@ fn a_spelling_with_another_meaning_gets_a_warning() {
         ("-C '||' echo {1} ::: 'a||b'", ""),
         ("-r echo ::: a ''", "even with -r"),
         ("--bar echo ::: a ''", ""),
-        ("'echo {} ${PARALLEL_SEQ:-1}' ::: a", "write {#}"),
-        ("'echo {} ${PARALLEL_JOBSLOT:-1}' ::: a", "write {%}"),
         ("'echo ~{}' ::: root", "is not expanded"),
         ("echo ~{}/bin ::: root", "is not expanded"),
         (r#"'echo "a\"" ~{}' ::: root"#, "is not expanded"),

@@ -81,8 +81,8 @@ fn run_with(
         None => None,
     };
 
-    for hint in args.command.hints() {
-        report.warn(&hint);
+    if let Some(hint) = args.command.hint() {
+        report.warn(hint);
     }
     // A `worker run` has already printed this warning before it started its workers.
     if !is_for_run && let Some(warning) = args.command.unreplaced_out_warning() {

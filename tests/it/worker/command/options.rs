@@ -44,7 +44,7 @@ fn every_syntax_has_a_dry_run_and_the_shell_guard() {
 fn habits_from_gnu_parallel_get_hints() {
     let ended = dry_run("x", &["--", "echo", "{%}", "{1}"]).expect(0);
     assert_eq!(
-        ended.says("--process-slot-var").says("--colsep").stdout,
+        ended.says("--process-slot-var").stdout,
         "echo '{%}' '{1}'\n"
     );
     dry_run("x", &["--", "resize_it", "{}"])

@@ -47,8 +47,10 @@ pub fn interpret(command: &mut CommandArgs, work: &mut Work, lists: usize) -> Re
 /// Whether `command` needs the placeholders `{1}`, `{2}` and `{%}`, because an input has several values or the
 /// command seems to use them.
 fn wants_numbered_values(command: &CommandArgs, lists: usize) -> bool {
-    let appends_columns = command.has_columns() && command.missing_placeholder().is_some();
-    lists > 1 || appends_columns || unfilled_placeholder(command).is_some()
+    // Beside a placeholder that works, `{1}` may be meant literally.
+    let has_several_values = command.has_columns() || command.lacks_positions();
+    let needs_positions = has_several_values && command.missing_placeholder().is_some();
+    lists > 1 || needs_positions || unfilled_placeholder(command).is_some()
 }
 
 /// Appends the placeholder that `command` lacks, if any. Fails if a shell would not take it as an argument.
@@ -110,10 +112,8 @@ fn has_perl(command: &CommandArgs) -> bool {
     opens && text.contains("=}") && command.has_placeholder(&"{}".into())
 }
 
-/// Returns advice if the command has text such as `{1}` or `{%}` that looks like a placeholder but would not be filled
-/// in. `{1}` is not reported if the command also has a working placeholder: it may then be meant literally, and the
-/// worker only warns about it.
-fn unfilled_placeholder(command: &CommandArgs) -> Option<String> {
+/// Returns advice if the command has text such as `{%}` that is meant as a placeholder but would not be filled in.
+fn unfilled_placeholder(command: &CommandArgs) -> Option<&'static str> {
     let has_slot = |word: &OsString| word.to_string_lossy().contains("{%}");
     let lacks_slot = command.lists().is_none() && command.words().iter().any(has_slot);
     let is_doubtful = command.missing_placeholder().is_some() || lacks_slot;
@@ -121,7 +121,7 @@ fn unfilled_placeholder(command: &CommandArgs) -> Option<String> {
         return None;
     }
 
-    command.hints().into_iter().next()
+    command.hint()
 }
 
 fn needs_shell(command: &CommandArgs, has_hosts: bool) -> bool {
@@ -183,7 +183,7 @@ fn refuse_literal_placeholders(command: &CommandArgs) -> Result<(), String> {
         return Err(PERL_TIP.to_owned());
     }
     match unfilled_placeholder(command) {
-        Some(hint) => Err(hint),
+        Some(hint) => Err(hint.to_owned()),
         None => Ok(()),
     }
 }

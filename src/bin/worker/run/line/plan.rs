@@ -93,9 +93,9 @@ impl Plan {
             names_program.then(|| spellings::QUOTE_TIP.to_owned()),
             has_other_workdir.then(|| spellings::WORKDIR_WARNING.to_owned()),
             warnings::about_empty_words(&lists).filter(|_| request.list.expects_no_empty_input),
-            warnings::about_text(&work, &worker.command),
+            warnings::about_home(&work, &worker.command),
             warnings::about_placeholders(&worker.command),
-            warnings::about_arguments(&worker.command).filter(|_| !work.runs_in_shell()),
+            warnings::about_function(&worker.command).filter(|_| !work.runs_in_shell()),
         ];
 
         Ok(Self {

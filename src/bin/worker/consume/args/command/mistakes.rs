@@ -3,7 +3,8 @@
 use super::CommandArgs;
 use wq_files::output_file::ExtraFiles;
 use wq_template::{
-    ScriptMistake, group_mistake, literal_placeholder_hints, script_mistake, unreplaced_out_warning,
+    ScriptMistake, group_mistake, lacks_positions, literal_placeholder_hint, script_mistake,
+    unreplaced_out_warning,
 };
 
 impl CommandArgs {
@@ -12,10 +13,14 @@ impl CommandArgs {
         unreplaced_out_warning(&self.command, &self.syntax())
     }
 
-    /// Returns warnings about arguments that look like placeholders but are passed literally.
-    pub fn hints(&self) -> Vec<String> {
-        let words = [&self.command, self.output.as_slice()].concat();
-        literal_placeholder_hints(&words, &self.input_syntax())
+    /// Returns a warning about text that looks like a placeholder but is passed literally.
+    pub fn hint(&self) -> Option<&'static str> {
+        literal_placeholder_hint(&self.words_and_output(), &self.input_syntax())
+    }
+
+    /// Whether text such as `{1}` is passed literally, because an input has only one value.
+    pub fn lacks_positions(&self) -> bool {
+        lacks_positions(&self.words_and_output(), &self.input_syntax())
     }
 
     /// Returns a usage error that clap cannot detect, if these options have such an error.

@@ -67,11 +67,6 @@ impl CommandArgs {
             .collect()
     }
 
-    /// Whether `{}` stands for the whole row of `--colsep`, so that the command gets all columns as one word.
-    pub fn has_whole_row(&self) -> bool {
-        matches!(self.syntax_of_options(), Syntax::Columns { .. })
-    }
-
     /// Returns the parsed template of `--output`, if that option is given.
     pub fn output(&self) -> Option<OutputTemplate> {
         let text = self.output.as_ref()?.as_encoded_bytes();
