@@ -34,7 +34,8 @@ pub use group::{group_mistake, inline_script_mistake, parameter_mistake};
 pub use hints::{lacks_positions, literal_placeholder_hint, log_dir_hint};
 pub use line::{Dialect, Evaluation, GuardedScript, Line, Variable, guard, take_pipe_failure};
 pub use literal::{
-    has_placeholder_in_name, literal_first_value, negative_position, writes_to_literal_out,
+    has_placeholder_in_name, literal_first_value, negative_position, unfilled_position,
+    writes_to_literal_out,
 };
 pub use output_name::{OUT_COLUMN, unreplaced_out_warning};
 pub use parse::{OutputTemplate, Syntax};

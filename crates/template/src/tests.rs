@@ -315,3 +315,45 @@ fn only_a_forgotten_option_explains_unfilled_braces() {
         );
     }
 }
+
+#[test]
+fn an_unfilled_position_counts_where_a_name_begins() {
+    let lists = |count| Syntax::Lists {
+        count,
+        separator: None,
+        custom: None,
+    };
+    let in_line = |line: &str, syntax| unfilled_position(&[line.into()], true, &syntax);
+    let in_words = |words: &[&str]| {
+        let words: Vec<_> = words.iter().map(OsString::from).collect();
+        unfilled_position(&words, false, &Syntax::Standard)
+    };
+
+    for line in [
+        "mv {} {2}.bak",
+        "cat {} >\"{2}\"",
+        "cp {} $HOME/{2}",
+        "echo $(cat {2})",
+    ] {
+        assert_eq!(in_line(line, lists(1)).as_deref(), Some("{2}"), "{line}");
+        assert_eq!(in_line(line, lists(2)), None, "{line}");
+        assert_eq!(in_line(line, columns(",")), None, "{line}");
+        assert_eq!(
+            in_line(line, Syntax::Custom("@".to_owned())),
+            None,
+            "{line}"
+        );
+    }
+    assert_eq!(in_words(&["mv", "{}", "a/{2/.}"]).unwrap(), "{2/.}");
+    assert!(in_words(&["sh", "-c", "mv \"$1\" {2}", "sh", "{}"]).is_some());
+
+    for line in [
+        "sed -E 's/ {2}/x/; s/\\/{2}/x/' {}",
+        "grep -E 'a{2}' {} # {2}",
+        "echo {2..5} {2,3} ${2} {0} @{2}",
+        "echo {2\\}",
+    ] {
+        assert_eq!(in_line(line, lists(1)), None, "{line}");
+    }
+    assert_eq!(in_words(&["grep", "-E", "^ {2}a", "{}"]), None);
+}

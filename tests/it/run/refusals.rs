@@ -61,6 +61,9 @@ fn a_wrong_line_neither_runs_nor_creates_anything_nor_shows_its_command() {
         ("rm KEY :::: list -k", "-k <COMMAND> :::: list"),
         ("cp {} KEY{1}.bak ::: a b", "write `{}`"),
         ("sed -i -E 's/[a-z]{1}/KEY/' {} ::: a", "-I @@"),
+        ("mv {} {2}.KEY ::: a b", "for the input, write `{}`"),
+        ("'cp {1} KEY/{3.}' ::: a ::: b", "write `{2.}`"),
+        ("--output {2}/{} cp KEY {out} ::: a", "in --output, `{2}`"),
         ("-C , cp {1} KEY{-1} ::: a,b", "negative positions"),
         ("--tagstring '{= s/a/b/ =}' rm KEY ::: a", "not supported"),
         ("--joblog list rm KEY :::: list", "names the list"),
@@ -100,6 +103,7 @@ fn the_corrected_line_does_what_was_meant() {
         ("echo 'a  b' '>' {}.txt ::: a", "grep 'a  b' a.txt"),
         ("rm ::: a -j 1 --dry-run b", "[ -e a -a -e b ]"),
         ("cp {} {1}.bak ::: a b", "cmp b b.bak"),
+        ("mv {} {2}.bak ::: a b", "grep 1 a.bak"),
         ("--joblog list rm :::: list", "grep 'rm b' list.joblog"),
         ("--output='~/{}' cp {} {out} ::: a", "cmp a home/a"),
     ] {
@@ -131,6 +135,7 @@ fn a_line_that_may_be_right_is_not_refused() {
         "-I @@ sed -E 's/a{1}/b/' @@ ::: a",
         "--output './~/{}' cp {} {out} ::: a",
         "echo <<< $'a\\n--dry-run'",
+        "-I @@ mv @@ {2} ::: a",
         // Lines that only resemble a mistake.
         "echo {1} {2} ::: \"$(cat list)\" :::: list",
         "echo HEAD@{1} {} ::: a",

@@ -14,10 +14,12 @@ mod repetition;
 mod scanner;
 mod token;
 mod usage;
+mod word_texts;
 mod words;
 
 pub use guard::{Dialect, GuardedScript, Variable, guard, take_pipe_failure};
 pub(super) use hole::{Reader, quoted_value};
+pub(super) use word_texts::word_texts;
 
 use findings::{Exposure, Findings, is_name};
 use hole::Number;
