@@ -2,7 +2,7 @@
 
 use crate::line::Line;
 use crate::parse::{Segment, Syntax};
-use crate::shell::inline_script;
+use crate::shell::{has_loop_over_parameters, inline_script};
 use std::ffi::{OsStr, OsString};
 
 const NUMBERED: &str = "with -n or -X, a placeholder such as {1} could mean an input or a column; let a script number its \
@@ -71,13 +71,4 @@ pub fn parameter_mistake(
     let highest = script.split('$').skip(1).filter_map(number_after).max()?;
     let read = highest.checked_sub(first)? + 1;
     (read < passed).then(|| TOO_FEW_PARAMETERS.to_owned())
-}
-
-/// Whether `script` has `for NAME do`, with or without a semicolon.
-fn has_loop_over_parameters(script: &str) -> bool {
-    let words = script.split(|c: char| c.is_whitespace() || c == ';');
-    let words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
-    words
-        .windows(3)
-        .any(|loop_head| matches!(loop_head, ["for", _, "do"]))
 }

@@ -21,7 +21,7 @@ const WRAPPERS: [&[u8]; 10] = [
 pub enum ScriptMistake {
     /// The script contains a placeholder, so any sender could run arbitrary code.
     RunsTask,
-    /// The task's body directly follows the script and so becomes `$0`, but the script reads `$1`.
+    /// The task's body directly follows the script and so becomes `$0`, but the script reads `$1` or all its parameters.
     LacksName,
 }
 
@@ -192,7 +192,17 @@ fn is_off_by_one(script: &[u8], count: usize) -> bool {
             .iter()
             .any(|form| memmem::find(script, form.as_bytes()).is_some())
     };
-    let uses_all = || count == 1 && (uses("@") || uses("*"));
+    let uses_all =
+        uses("@") || uses("*") || has_loop_over_parameters(&String::from_utf8_lossy(script));
 
-    !uses("0") && (uses(&count.to_string()) || uses_all())
+    !uses("0") && (uses(&count.to_string()) || count == 1 && uses_all)
+}
+
+/// Whether `script` has `for NAME do`, with or without a semicolon.
+pub(super) fn has_loop_over_parameters(script: &str) -> bool {
+    let words = script.split(|c: char| c.is_whitespace() || ";&|(".contains(c));
+    let words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
+    words
+        .windows(3)
+        .any(|loop_head| matches!(loop_head, ["for", _, "do"]))
 }

@@ -64,6 +64,8 @@ fn a_wrong_line_neither_runs_nor_creates_anything_nor_shows_its_command() {
         ("mv {} {2}.KEY ::: a b", "for the input, write `{}`"),
         ("'cp {1} KEY/{3.}' ::: a ::: b", "write `{2.}`"),
         ("--output {2}/{} cp KEY {out} ::: a", "in --output, `{2}`"),
+        ("-X sh -c 'for f; do rm $f KEY; done' ::: a b", "put `sh`"),
+        ("nice sh -c '(for f do rm $f KEY; done)' ::: a", "put `sh`"),
         ("-C , cp {1} KEY{-1} ::: a,b", "negative positions"),
         ("--tagstring '{= s/a/b/ =}' rm KEY ::: a", "not supported"),
         ("--joblog list rm KEY :::: list", "names the list"),
@@ -104,6 +106,7 @@ fn the_corrected_line_does_what_was_meant() {
         ("rm ::: a -j 1 --dry-run b", "[ -e a -a -e b ]"),
         ("cp {} {1}.bak ::: a b", "cmp b b.bak"),
         ("mv {} {2}.bak ::: a b", "grep 1 a.bak"),
+        ("-X sh -c 'for f; do rm $f; done' ::: a b", "[ ! -e a ]"),
         ("--joblog list rm :::: list", "grep 'rm b' list.joblog"),
         ("--output='~/{}' cp {} {out} ::: a", "cmp a home/a"),
     ] {
@@ -136,6 +139,7 @@ fn a_line_that_may_be_right_is_not_refused() {
         "--output './~/{}' cp {} {out} ::: a",
         "echo <<< $'a\\n--dry-run'",
         "-I @@ mv @@ {2} ::: a",
+        "-X sh -c 'for f; do :; done # $0' ::: a b",
         // Lines that only resemble a mistake.
         "echo {1} {2} ::: \"$(cat list)\" :::: list",
         "echo HEAD@{1} {} ::: a",
@@ -238,6 +242,7 @@ fn a_plain_worker_and_new_task_refuse_the_same_mistakes() {
     for (program, line, error) in [
         ("worker", "-- cp {} {out}", "--output {}.out -- <COMMAND>"),
         ("worker", "-- cp {} {1}.bak", "write `{}`"),
+        ("worker", "-X -- sh -c 'for f; do :; done'", "put `sh`"),
         ("worker", "--log-dir '~/x' -- true", "--log-dir ~/x"),
         ("worker", "-S : --workdir {//} -- true", "no placeholders"),
         (new_task, "--wait --joblog a x", "remove the file first"),

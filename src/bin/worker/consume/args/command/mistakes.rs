@@ -153,31 +153,34 @@ impl CommandArgs {
         ))
     }
 
-    /// Returns the usage error in the placeholders of a command such as `sh -c SCRIPT`, if any.
+    /// Returns the usage error if a command such as `sh -c SCRIPT` would run a placeholder's value as code.
     fn shell_script_mistake(&self) -> Option<String> {
-        let mistake = script_mistake(&self.command, &self.syntax())?;
+        let runs_task =
+            |syntax| script_mistake(&self.command, &syntax) == Some(ScriptMistake::RunsTask);
+        if self.body_as_code || !runs_task(self.syntax()) {
+            return None;
+        }
 
         // The message names the placeholder at fault. That is `{out}` if the mistake disappears once only the task's
         // own placeholders are considered.
-        let is_caused_by_out = script_mistake(&self.command, &self.input_syntax()).is_none();
+        let is_caused_by_out = !runs_task(self.input_syntax());
         let placeholder = if is_caused_by_out {
             "{out}"
         } else {
             let default = if self.fields { "{name}" } else { "{}" };
             self.replace.as_deref().unwrap_or(default)
         };
-        let example = format!("sh -c 'convert \"$1\"' sh {placeholder}");
 
-        match mistake {
-            ScriptMistake::RunsTask if self.body_as_code => None,
-            ScriptMistake::RunsTask => Some(format!(
-                "`{placeholder}` in a shell's script would run the task's body as code; pass it as an \
-                 argument, as in: {example} (or allow it with --body-as-code)"
-            )),
-            ScriptMistake::LacksName => Some(format!(
-                "the first word after a shell's script becomes the script's name, `$0`; put `sh` before \
-                 `{placeholder}`, as in: {example}"
-            )),
-        }
+        Some(format!(
+            "`{placeholder}` in a shell's script would run the task's body as code; pass it as an argument, as in: \
+             sh -c 'convert \"$1\"' sh {placeholder} (or allow it with --body-as-code)"
+        ))
+    }
+
+    /// Whether the script of `sh -c` would miss the value that becomes its `$0`.
+    pub fn lacks_script_name(&self) -> bool {
+        let program = self.command.iter().take(1).cloned();
+        let words: Vec<_> = program.chain(self.arguments()).collect();
+        !self.shell && script_mistake(&words, &self.syntax()) == Some(ScriptMistake::LacksName)
     }
 }
