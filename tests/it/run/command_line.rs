@@ -248,7 +248,7 @@ fn work_starts_while_the_list_arrives() {
 fn an_empty_list_leaves_no_job() {
     let user = User::new();
     user.worker("run echo :::").expect(0).says("no input");
-    user.worker("run echo")
+    user.bash("true | worker run echo")
         .expect(0)
         .says("the list is empty")
         .says("`:::`");

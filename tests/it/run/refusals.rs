@@ -66,6 +66,9 @@ fn a_wrong_line_neither_runs_nor_creates_anything_nor_shows_its_command() {
         ("--output {2}/{} cp KEY {out} ::: a", "in --output, `{2}`"),
         ("-X sh -c 'for f; do rm $f KEY; done' ::: a b", "put `sh`"),
         ("nice sh -c '(for f do rm $f KEY; done)' ::: a", "put `sh`"),
+        ("rm KEY a b < /dev/null", "<COMMAND> ::: <INPUTS>"),
+        ("--resume -- rm KEY a b < /dev/null", "no list"),
+        ("--resume -q nightly rm KEY a <&-", "no list"),
         ("-C , cp {1} KEY{-1} ::: a,b", "negative positions"),
         ("--tagstring '{= s/a/b/ =}' rm KEY ::: a", "not supported"),
         ("--joblog list rm KEY :::: list", "names the list"),
@@ -140,6 +143,8 @@ fn a_line_that_may_be_right_is_not_refused() {
         "echo <<< $'a\\n--dry-run'",
         "-I @@ mv @@ {2} ::: a",
         "-X sh -c 'for f; do :; done # $0' ::: a b",
+        "--file /dev/null rm < /dev/null",
+        "rm < <(true)",
         // Lines that only resemble a mistake.
         "echo {1} {2} ::: \"$(cat list)\" :::: list",
         "echo HEAD@{1} {} ::: a",

@@ -11,6 +11,9 @@ use wq_options::GivenOption;
 /// The maximum number of words of the lists that a line shows. A glob may have produced thousands.
 const MAX_LIST_WORDS: usize = 10;
 
+/// What a line has in place of inputs that are not shown. A shell rejects that line.
+const INPUTS: &str = "<INPUTS>";
+
 #[derive(Clone, Debug)]
 pub struct TypedLine {
     /// The words between `worker` and the command, quoted for a shell.
@@ -61,6 +64,15 @@ impl TypedLine {
     pub fn with_lists(self, words: &[OsString]) -> Self {
         Self {
             lists: describe_lists(words),
+            has_visible_change: true,
+            ..self
+        }
+    }
+
+    /// Adds a list whose inputs the user must fill in.
+    pub fn with_unknown_inputs(self) -> Self {
+        Self {
+            lists: vec![":::".to_owned(), INPUTS.to_owned()],
             has_visible_change: true,
             ..self
         }
@@ -143,7 +155,7 @@ fn describe_lists(words: &[OsString]) -> Vec<String> {
     for list in words.chunk_by(|_, next| !is_separator(next)) {
         match list {
             [separator, _, ..] if !shows_inputs && (separator == ":::" || separator == ":::+") => {
-                described.extend([for_shell(separator), "<INPUTS>".to_owned()]);
+                described.extend([for_shell(separator), INPUTS.to_owned()]);
             }
             _ => described.extend(list.iter().map(|word| for_shell(word))),
         }

@@ -63,6 +63,8 @@ pub struct ListRequest {
     /// Whether there is no input list, because the command line gives none and stdin is a terminal. After
     /// `--resume NAME`, any character device on stdin, such as `/dev/null`, counts like a terminal.
     pub is_missing: bool,
+    /// Whether the command line gives a list, after a separator such as `:::` or with an option.
+    pub is_named: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -103,6 +105,7 @@ impl RunRequest {
                 is_linked: args.link,
                 expects_no_empty_input: args.no_run_if_empty > 0,
                 is_missing: !has_list && !may_have_list_on_stdin(args),
+                is_named: has_list,
             },
             output: OutputRequest {
                 keeps_order: args.keep_order,

@@ -105,6 +105,7 @@ pub fn prepare(request: &RunRequest, plan: &Plan, report: &Report) -> Result<Rec
     if !request.is_dry_run {
         plan.args.worker.check_program()?;
     }
+    refusals::missing_list::check(request)?;
 
     let directory = working_directory()?;
     let mut record = Record {
