@@ -51,6 +51,16 @@ pub(crate) fn read(
     }
 }
 
+/// Whether `input` has ended. On a pipe, this waits for the next byte.
+pub(crate) fn is_at_end(input: &mut impl BufRead) -> io::Result<bool> {
+    loop {
+        match input.fill_buf() {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            buffer => return buffer.map(<[u8]>::is_empty),
+        }
+    }
+}
+
 /// Makes room for `count` more bytes in `line`, without growing it beyond `max` bytes and a separator.
 fn reserve(line: &mut Vec<u8>, count: usize, max: usize) -> io::Result<()> {
     let needed = line.len() + count;

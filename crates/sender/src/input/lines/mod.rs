@@ -89,9 +89,9 @@ impl<R: Read> LineReader<R> {
             let end =
                 bounded_line::read(&mut self.input, self.format.separator, self.max, &mut body)?;
 
-            // Carriage returns end lines only in a list without any newline, because a file name may contain one.
-            let is_whole_list = mem::take(&mut self.at_start) && end == LineEnd::EndOfInput;
-            if is_whole_list && self.format.separator == b'\n' && body.contains(&b'\r') {
+            if mem::take(&mut self.at_start) && self.is_cr_list(&body, end)? {
+                // A final newline is no further line.
+                chunk.bytes += u64::from(body.pop_if(|byte| *byte == b'\n').is_some());
                 self.reread_with_newlines(body);
                 continue;
             }
@@ -127,6 +127,24 @@ impl<R: Read> LineReader<R> {
             if !has_buffered_record {
                 return Ok(Some(chunk));
             }
+        }
+    }
+
+    /// Whether the `first` record, which stopped at `end`, is the whole list, and has lines that end with carriage returns.
+    ///
+    /// A file name may contain a carriage return. So the list must have no newline, except the one that an editor or
+    /// `echo` adds after the last carriage return.
+    fn is_cr_list(&mut self, first: &[u8], end: LineEnd) -> io::Result<bool> {
+        if self.format.separator != b'\n' {
+            return Ok(false);
+        }
+
+        match end {
+            LineEnd::EndOfInput => Ok(first.contains(&b'\r')),
+            LineEnd::Separator if first.strip_suffix(b"\r\n").is_some_and(has_inner_cr) => {
+                bounded_line::is_at_end(&mut self.input)
+            }
+            LineEnd::Separator | LineEnd::TooLong => Ok(false),
         }
     }
 
@@ -167,6 +185,8 @@ impl<R: Read> LineReader<R> {
         body.drain(..marks);
 
         match body.pop_if(|byte| *byte == b'\r') {
+            // If such a line were written with CRLF, and were the only unsent line, it would read as a whole list.
+            Some(_) if has_inner_cr(&body) => (body, b"\n"),
             Some(_) => (body, b"\r\n"),
             None => (body, b"\n"),
         }
@@ -199,6 +219,11 @@ impl<R: Read> LineReader<R> {
             .push_back(ListRecord::new(self.count, body, end));
         Ok(())
     }
+}
+
+/// Whether `text` has a carriage return, but does not end with one.
+fn has_inner_cr(text: &[u8]) -> bool {
+    text.contains(&b'\r') && !text.ends_with(b"\r")
 }
 
 #[cfg(test)]

@@ -51,6 +51,15 @@ fn carriage_returns_end_the_lines_of_a_list_without_newlines() {
 }
 
 #[test]
+fn a_newline_may_follow_the_last_carriage_return_of_such_a_list() {
+    assert_eq!(bodies(b"a\rb\r\n", b'\n'), [b"a", b"b"]);
+    assert_eq!(read(b"a\rb\r\n", b'\n', 1).1, 5);
+
+    assert_eq!(bodies(b"a\rb\r\nc\rd\r\n", b'\n'), [b"a\rb", b"c\rd"]);
+    assert_eq!(bodies(b"Icon\r\r\n", b'\n'), [b"Icon\r"]);
+}
+
+#[test]
 fn a_short_first_line_does_not_wait_for_more_input() {
     let (pipe, mut writer) = io::pipe().unwrap();
     io::Write::write_all(&mut writer, b"a\n").unwrap();
