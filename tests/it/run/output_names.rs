@@ -111,3 +111,15 @@ fn an_empty_list_and_a_pause_leave_the_job_alone() {
     user.worker(&format!("resume --job {name}")).expect(0);
     user.bash(&same).expect(1).says("1 unfinished input");
 }
+
+#[test]
+fn two_rows_with_one_output_get_a_whole_sentence_about_columns() {
+    let user = User::new();
+    user.write("cuts.csv", "source,title\nep1,Intro\nep2,Intro\n");
+
+    let line = "worker run --csv cuts.csv --output 'clips/{title}.flac' 'echo {source} > {out}'";
+    let ended = user.bash(line).expect(1).says(
+        "1 input: its output `clips/Intro.flac` belongs to input 1, or one output is inside the other; add a column",
+    );
+    assert!(!ended.stderr.contains("{}.flac"), "{ended}");
+}

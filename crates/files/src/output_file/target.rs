@@ -163,11 +163,17 @@ impl<'a> Target<'a> {
     /// Returns the error message for an input whose output equals, contains or is inside the output of the input at
     /// `position`.
     pub fn conflict_with(&self, position: u64) -> String {
-        let extension = self.path.extension().unwrap_or(OsStr::new("out"));
+        let advice = if self.settings.template.has_columns() {
+            "add a column to --output that differs between the two".to_owned()
+        } else {
+            let extension = self.path.extension().unwrap_or(OsStr::new("out"));
+            let extension = escape(extension.as_encoded_bytes());
+            format!("keep each input's directory and extension, as in `--output {{}}.{extension}`")
+        };
+
+        // A summary cuts the middle out of a long error, but keeps an end of this length.
         format!(
-            "its output `{self}` belongs to input {position}, or one output is inside the other; --output \
-             must give each input its own name, for example with `{{}}.{}`, which keeps the input's directory and extension",
-            escape(extension.as_encoded_bytes())
+            "its output `{self}` belongs to input {position}, or one output is inside the other; {advice}"
         )
     }
 
