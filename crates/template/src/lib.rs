@@ -40,6 +40,7 @@ pub use literal::{
 pub use output_name::{OUT_COLUMN, unreplaced_out_warning};
 pub use parse::{OutputTemplate, Syntax};
 pub use quoting::{expanded_text, unquoted_text};
+pub use rules::Rules;
 pub use shell::{ScriptMistake, inline_script, is_shell, script_mistake};
 pub use surprises::Surprises;
 pub use tag::{Tag, TagTemplate};

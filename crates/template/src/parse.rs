@@ -29,8 +29,8 @@ pub enum Syntax {
     },
     /// `--output`: `{out}` is recognised in addition to the placeholders of `OutputTemplate::syntax`.
     WithOutput(Box<OutputTemplate>),
-    /// Another syntax under the rules of the jobs stored up to format 15.
-    OfFormat15(Box<Self>),
+    /// Another syntax under the rules of a job that an earlier release has stored.
+    Stored(Rules, Box<Self>),
 }
 
 /// A piece of a command's argument: literal text or a placeholder.
@@ -79,7 +79,7 @@ impl Syntax {
     pub(crate) fn base(&self) -> &Self {
         match self {
             Self::WithOutput(template) => template.syntax.base(),
-            Self::OfFormat15(syntax) => syntax,
+            Self::Stored(_, syntax) => syntax,
             _ => self,
         }
     }
@@ -87,7 +87,7 @@ impl Syntax {
     pub(crate) fn rules(&self) -> Rules {
         match self {
             Self::WithOutput(template) => template.syntax.rules(),
-            Self::OfFormat15(_) => Rules::Format15,
+            Self::Stored(rules, _) => *rules,
             _ => Rules::Current,
         }
     }

@@ -1,8 +1,8 @@
 //! The rules by which a command is read, which differ for the stored jobs of earlier releases.
 
 /// The rules that give a command its meaning.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Rules {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rules {
     Current,
     /// The rules of the jobs stored up to format 15: `{/}` of `dir/` is empty, and with `--fields`, `}}` is always one
     /// brace.

@@ -47,7 +47,7 @@ fn parts_of_paths_are_those_of_gnu_parallel() {
 
 #[test]
 fn a_directory_has_its_name_despite_a_final_slash() {
-    let stored = Syntax::OfFormat15(Syntax::Standard.into());
+    let stored = Syntax::Stored(Rules::Format15, Syntax::Standard.into());
     for (path, parts, stored_parts) in [
         ("data/x/", "x|data|x", "|data|"),
         ("dir.x/", "dir.x|.|dir", "|.|"),
@@ -80,7 +80,7 @@ fn json_and_nested_parameters_keep_their_braces_beside_named_fields() {
         assert_eq!(filled(word, row, &Syntax::Fields).unwrap(), whole);
     }
 
-    let stored = Syntax::OfFormat15(Syntax::Fields.into());
+    let stored = Syntax::Stored(Rules::Format15, Syntax::Fields.into());
     assert_eq!(
         filled("${A:-${B}} {n}", row, &stored).unwrap(),
         "${A:-${B} 1"

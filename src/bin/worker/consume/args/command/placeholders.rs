@@ -3,7 +3,7 @@
 use super::CommandArgs;
 use std::ffi::OsString;
 use std::num::NonZeroUsize;
-use wq_template::{Evaluation, Line, OutputTemplate, Syntax};
+use wq_template::{Evaluation, Line, OutputTemplate, Rules, Syntax};
 
 impl CommandArgs {
     /// Returns the number of input lists, if the placeholders `{1}`, `{2}` and so on stand for their values.
@@ -105,7 +105,7 @@ impl CommandArgs {
     /// placeholder for the output file.
     pub fn input_syntax(&self) -> Syntax {
         if self.has_format_15 {
-            Syntax::OfFormat15(self.syntax_of_options().into())
+            Syntax::Stored(Rules::Format15, self.syntax_of_options().into())
         } else {
             self.syntax_of_options()
         }
