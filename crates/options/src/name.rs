@@ -29,6 +29,9 @@ pub enum Name {
     /// A hidden flag that gives the placeholders the meaning that they had up to format 15.
     #[strum(serialize = "internal-format-15")]
     InternalFormat15,
+    /// A hidden flag that gives the placeholders the meaning that they had in format 16.
+    #[strum(serialize = "internal-format-16")]
+    InternalFormat16,
     /// A hidden flag that says that the tasks are groups, whose inputs become separate arguments.
     InternalGroups,
     /// A hidden option whose value is the number of input lists that each contribute one value to an input.

@@ -17,7 +17,7 @@ const SCOPES: [(Scope, &str); 9] = [
     (
         Scope::Format,
         "stdin xargs colsep fields replace lines json-lines output internal-shell internal-lists internal-groups \
-         internal-format-15",
+         internal-format-15 internal-format-16",
     ),
     (Scope::Hosts, "sshlogin sshloginfile"),
     (

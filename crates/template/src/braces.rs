@@ -20,7 +20,7 @@ pub(crate) enum Opening {
 
 impl Braces {
     pub(crate) fn beside_fields(word: &[u8], rules: Rules) -> Self {
-        if rules == Rules::Current && are_balanced(word) {
+        if rules != Rules::Format15 && are_balanced(word) {
             Self::Nested { open: Vec::new() }
         } else {
             Self::Escaped

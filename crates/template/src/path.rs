@@ -24,7 +24,7 @@ const MODIFIERS: [(&str, Modifier); 4] = [
 impl Modifier {
     pub(crate) fn apply(self, path: &[u8], rules: Rules) -> &[u8] {
         let name = || match rules {
-            Rules::Current => file_name(trim_trailing_slashes(path)),
+            Rules::Current | Rules::Format16 => file_name(trim_trailing_slashes(path)),
             Rules::Format15 => file_name(path),
         };
 
@@ -32,8 +32,8 @@ impl Modifier {
             Self::Whole => path,
             Self::Directory => directory(path),
             Self::Name => name(),
-            Self::NameWithoutExtension => without_extension(name()),
-            Self::WithoutExtension => without_extension(path),
+            Self::NameWithoutExtension => without_extension(name(), rules),
+            Self::WithoutExtension => without_extension(path, rules),
         }
     }
 }
@@ -52,9 +52,18 @@ pub(crate) fn file_name(path: &[u8]) -> &[u8] {
     &path[slash.map_or(0, |at| at + 1)..]
 }
 
-fn without_extension(path: &[u8]) -> &[u8] {
-    let dot = memchr::memrchr(b'.', file_name(path));
-    dot.map_or(path, |at| &path[..path.len() - file_name(path).len() + at])
+/// Removes the extension. The dots with which a name begins, as in `.env`, start no extension.
+fn without_extension(path: &[u8], rules: Rules) -> &[u8] {
+    let name = file_name(path);
+    let leading_dots = match rules {
+        Rules::Current => name.iter().take_while(|byte| **byte == b'.').count(),
+        Rules::Format16 | Rules::Format15 => 0,
+    };
+
+    match memchr::memrchr(b'.', name) {
+        Some(dot) if dot >= leading_dots => &path[..path.len() - name.len() + dot],
+        _ => path,
+    }
 }
 
 fn directory(path: &[u8]) -> &[u8] {

@@ -4,7 +4,9 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rules {
     Current,
-    /// The rules of the jobs stored up to format 15: `{/}` of `dir/` is empty, and with `--fields`, `}}` is always one
-    /// brace.
+    /// The rules of the jobs stored in format 16: `{.}` of `.env` is empty.
+    Format16,
+    /// The rules of the jobs stored up to format 15. Besides, `{/}` of `dir/` is empty, and with `--fields`, `}}` is
+    /// always one brace.
     Format15,
 }

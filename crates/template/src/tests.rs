@@ -27,13 +27,10 @@ fn parts_of_paths_are_those_of_gnu_parallel() {
     for (path, parts) in [
         ("a.b/c", "a.b/c|c|a.b|c"),
         ("a/b.tar.gz", "a/b.tar|b.tar.gz|a|b.tar"),
-        (".bashrc", "|.bashrc|.|"),
-        ("dir/.bashrc", "dir/|.bashrc|dir|"),
         ("a//b.c", "a//b|b.c|a|b"),
         ("noext", "noext|noext|.|noext"),
         ("/abs.x", "/abs|abs.x|/|abs"),
         ("/", "/||/|"),
-        ("..", ".|..|.|."),
         ("x.", "x|x.|.|x"),
         ("", "||.|"),
         ("http://h/x.jpg?q=1", "http://h/x|x.jpg?q=1|http://h|x"),
@@ -42,6 +39,21 @@ fn parts_of_paths_are_those_of_gnu_parallel() {
             filled("{.}|{/}|{//}|{/.}", path, &Syntax::Standard).unwrap(),
             parts
         );
+    }
+}
+
+#[test]
+fn a_leading_dot_starts_no_extension() {
+    let stored = Syntax::Stored(Rules::Format16, Syntax::Standard.into());
+    for (path, parts, stored_parts) in [
+        (".env", ".env|.env", "|"),
+        ("a.b/.env", "a.b/.env|.env", "a.b/|"),
+        (".git/", ".git/|.git", ".git/|"),
+        (".env.local", ".env|.env", ".env|.env"),
+        ("..", "..|..", ".|."),
+    ] {
+        assert_eq!(filled("{.}|{/.}", path, &Syntax::Standard).unwrap(), parts);
+        assert_eq!(filled("{.}|{/.}", path, &stored).unwrap(), stored_parts);
     }
 }
 

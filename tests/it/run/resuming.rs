@@ -319,8 +319,21 @@ fn a_job_of_format_15_keeps_the_meaning_of_its_placeholders() {
     user.bash(line).expect(1);
 
     let script = r#"
-        record=$(grep -rl '"format": 16' "$XDG_STATE_HOME") && sed '/"format": 16/d' "$record" > old && cp old "$record" &&
+        record=$(grep -rl '"format": 17' "$XDG_STATE_HOME") && sed '/"format": 17/d' "$record" > old && cp old "$record" &&
         touch ok && worker run --resume"#;
     assert_eq!(user.bash(script).expect(0).stdout, "[] {a:{b:data/x/}\n");
     assert_eq!(user.bash(line).expect(0).stdout, "[x] {a:{b:data/x/}}\n");
+}
+
+#[test]
+fn a_job_of_format_16_keeps_the_meaning_of_its_placeholders() {
+    let user = User::new();
+    let line = "worker run --retries 0 'test -e ok && echo [{.}]' ::: .env";
+    user.bash(line).expect(1);
+
+    let script = r#"
+        record=$(grep -rl '"format": 17' "$XDG_STATE_HOME") && sed '/"format"/s/17/16/' "$record" > old && cp old "$record" &&
+        ! worker run --resume && touch ok && worker run --resume"#;
+    assert_eq!(user.bash(script).expect(0).stdout, "[]\n");
+    assert_eq!(user.bash(line).expect(0).stdout, "[.env]\n");
 }

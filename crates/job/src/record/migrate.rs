@@ -8,6 +8,7 @@
 //! | up to 9 | 0.6.0 | A record has neither `places` nor `successes`. |
 //! | 12 to 15 | 0.9.0 to 1.2.0 | The options have a word that makes older releases refuse the job. |
 //! | up to 15 | 1.2.0 | A job retries by default. `{/}` of `dir/` is empty, and with `--fields`, `}}` is always one brace. |
+//! | up to 16 | 2.0.0 | `{.}` of `.env` is empty. |
 
 use super::Record;
 use super::place::Place;
@@ -18,16 +19,17 @@ use wq_options::GivenOption;
 use wq_options::name::Name;
 
 /// The number of the format that this release writes. Each format adds to the one before.
-pub(super) const FORMAT: u32 = 16;
+pub(super) const FORMAT: u32 = 17;
 
 /// The first format whose jobs do not always retry by default.
 const FORMAT_WITHOUT_RETRIES: u32 = 16;
 
-/// The first format whose placeholders have the current meaning.
-const FORMAT_OF_PLACEHOLDERS: u32 = 16;
-
-/// The ends of the placeholders whose meaning has changed with that format.
-const CHANGED_PLACEHOLDERS: [&str; 3] = ["/}", "/.}", "}}"];
+/// Each format after which placeholders changed their meaning, oldest first. It comes with the ends of those
+/// placeholders, and the flag that keeps the meaning which all placeholders had in that format.
+const CHANGED_PLACEHOLDERS: [(u32, &[&str], Name); 2] = [
+    (15, &["/}", "/.}", "}}"], Name::InternalFormat15),
+    (16, &[".}"], Name::InternalFormat16),
+];
 
 /// The word in the options of formats 12 to 15.
 const REFUSAL_WORD: &str = "--stdin=this-job-needs-worker-0.9.0";
@@ -48,16 +50,21 @@ impl Record {
     /// Returns the job's options, with the flag that keeps the meaning of its placeholders if they need that.
     pub(super) fn migrated_options(&self) -> Vec<GivenOption> {
         let mut options: Vec<_> = self.options.iter().map(Word::to_option).collect();
-        if self.format_number >= FORMAT_OF_PLACEHOLDERS || Name::InternalFormat15.is_in(&options) {
-            return options;
-        }
 
-        let has_changed = |word: &Word| {
-            let text = word.to_os_string().to_string_lossy().into_owned();
-            CHANGED_PLACEHOLDERS.iter().any(|end| text.contains(end))
-        };
-        if self.command.iter().chain(&self.options).any(has_changed) {
-            options.push(Name::InternalFormat15.flag());
+        for (last_format, ends, flag) in CHANGED_PLACEHOLDERS {
+            if flag.is_in(&options) {
+                break;
+            }
+
+            let has_changed = |word: &Word| {
+                let text = word.to_os_string().to_string_lossy().into_owned();
+                ends.iter().any(|end| text.contains(end))
+            };
+            let mut words = self.command.iter().chain(&self.options);
+            if self.format_number <= last_format && words.any(has_changed) {
+                options.push(flag.flag());
+                break;
+            }
         }
         options
     }

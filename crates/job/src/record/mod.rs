@@ -306,6 +306,7 @@ impl Record {
 
         // Leave out the flags that do not make another line of the same command.
         Name::InternalFormat15.remove_from(&mut options);
+        Name::InternalFormat16.remove_from(&mut options);
         Name::Xargs.remove_from(&mut options);
         options.retain(|option| !Name::InternalLists.matches(option) || option.value() != "1");
 

@@ -90,6 +90,7 @@ pub fn replace_command(work: &mut Work, words: &[OsString]) -> Result<JobArgs, S
         Name::InternalShell,
         Name::InternalLists,
         Name::InternalFormat15,
+        Name::InternalFormat16,
     ];
     work.options
         .retain(|option| !is_one_of(option, &of_old_command));

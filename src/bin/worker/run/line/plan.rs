@@ -157,6 +157,7 @@ fn work_of(request: &RunRequest, command: &[OsString]) -> Result<Work, String> {
                 Name::Xargs,
                 Name::Output,
                 Name::InternalFormat15,
+                Name::InternalFormat16,
             ],
         )
     });

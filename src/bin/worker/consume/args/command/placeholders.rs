@@ -104,11 +104,14 @@ impl CommandArgs {
     /// Returns the syntax of the placeholders that are filled from the task. That leaves out only `{out}`, the
     /// placeholder for the output file.
     pub fn input_syntax(&self) -> Syntax {
-        if self.has_format_15 {
-            Syntax::Stored(Rules::Format15, self.syntax_of_options().into())
+        let rules = if self.has_format_15 {
+            Rules::Format15
+        } else if self.has_format_16 {
+            Rules::Format16
         } else {
-            self.syntax_of_options()
-        }
+            return self.syntax_of_options();
+        };
+        Syntax::Stored(rules, self.syntax_of_options().into())
     }
 
     fn syntax_of_options(&self) -> Syntax {

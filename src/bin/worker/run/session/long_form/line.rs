@@ -47,8 +47,9 @@ pub fn select(
 /// that the request does not give itself.
 pub fn with_recorded_command(request: &RunRequest, record: &Record) -> RunRequest {
     let mut work = record.work();
+    let earlier_rules = [Name::InternalFormat15, Name::InternalFormat16];
     work.options
-        .retain(|option| !is_internal(option) || Name::InternalFormat15.matches(option));
+        .retain(|option| !is_internal(option) || is_one_of(option, &earlier_rules));
     // These options were meant for the earlier list.
     work.options
         .retain(|option| !is_one_of(option, &[Name::Force, Name::Changed]));
