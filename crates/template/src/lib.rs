@@ -5,8 +5,8 @@
 //! `parse` finds the placeholders once, and `expand` fills them for each task with its `values`, which `fields` and
 //! `path` help to select. `line` compiles a shell command line, and `display` shows the result to users. `tag` fills
 //! the tag of printed output, and `output_name` the file name of `--output`. `shell`, `literal`, `hints` and
-//! `unfilled` catch command lines that would not do what the user means, with the help of `quoting`. `surprises` catches
-//! inputs that the command would misread, and `group` the commands that cannot take several inputs.
+//! `unfilled` catch command lines that would not do what the user means, with the help of `quoting`. `surprises` and
+//! `quoted_columns` catch inputs that the command would misread, and `group` the commands that cannot take several inputs.
 
 mod braces;
 mod display;
@@ -20,6 +20,7 @@ mod output_name;
 mod parse;
 mod passed_values;
 mod path;
+mod quoted_columns;
 mod quoting;
 mod rules;
 mod shell;
@@ -33,12 +34,14 @@ pub use expand::Arguments;
 pub use group::{group_mistake, inline_script_mistake, parameter_mistake};
 pub use hints::{lacks_positions, literal_placeholder_hint, log_dir_hint};
 pub use line::{Dialect, Evaluation, GuardedScript, Line, Variable, guard, take_pipe_failure};
+pub use line::{FixedRedirection, fixed_redirections};
 pub use literal::{
     has_placeholder_in_name, literal_first_value, negative_position, unfilled_position,
     writes_to_literal_out,
 };
 pub use output_name::{OUT_COLUMN, unreplaced_out_warning};
 pub use parse::{OutputTemplate, Syntax};
+pub use quoted_columns::UsedColumns;
 pub use quoting::{expanded_text, unquoted_text};
 pub use rules::Rules;
 pub use shell::{ScriptMistake, inline_script, is_shell, script_mistake};

@@ -12,6 +12,7 @@ mod json_advice;
 mod lines;
 mod list;
 mod pending;
+mod preview;
 mod record;
 
 pub use combinations::Link;

@@ -7,6 +7,7 @@
 //! groups of inputs.
 
 mod findings;
+mod fixed_redirection;
 mod guard;
 mod hole;
 mod readers;
@@ -17,6 +18,7 @@ mod usage;
 mod word_texts;
 mod words;
 
+pub use fixed_redirection::{FixedRedirection, fixed_redirections};
 pub use guard::{Dialect, GuardedScript, Variable, guard, take_pipe_failure};
 pub(super) use hole::{Reader, quoted_value};
 pub(super) use word_texts::word_texts;

@@ -88,6 +88,27 @@ impl TypedLine {
         self
     }
 
+    /// Removes an option with its value. Returns `None` unless the option was typed by itself, under one of its `names`.
+    pub fn without_option(mut self, names: &[&str]) -> Option<Self> {
+        let has_joined_value = |word: &str, name: &str| {
+            let value = word.trim_start_matches(['$', '\'']).strip_prefix(name);
+            value.is_some_and(|value| value.starts_with('=') || !name.starts_with("--"))
+        };
+
+        let mut words = self.options.iter().enumerate();
+        let removed = words.find_map(|(at, word)| {
+            if names.contains(&word.as_str()) {
+                return Some(at..self.options.len().min(at + 2));
+            }
+            let is_option = names.iter().any(|name| has_joined_value(word, name));
+            is_option.then_some(at..at + 1)
+        })?;
+
+        self.options.drain(removed);
+        self.has_visible_change = true;
+        Some(self)
+    }
+
     /// Replaces the value of `option` with `new`, which is not quoted. The option may have been typed under an alias.
     pub fn with_value(mut self, option: &GivenOption, new: &str) -> Self {
         let separate = for_shell(option.value());

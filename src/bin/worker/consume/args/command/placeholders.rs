@@ -94,7 +94,8 @@ impl CommandArgs {
         Ok(Some(line))
     }
 
-    pub(super) fn syntax(&self) -> Syntax {
+    /// Returns the syntax of all placeholders.
+    pub fn syntax(&self) -> Syntax {
         match self.output().filter(|_| self.protocol().is_none()) {
             Some(template) => Syntax::WithOutput(template.into()),
             None => self.input_syntax(),
