@@ -6,6 +6,9 @@ use super::selector::{Memory, Selector, prepend, refusal};
 use super::sink::LedgerSink;
 use crate::consume::CommandArgs;
 use crate::run::line::advice::WORDS_TIP;
+use crate::run::line::plan::Plan;
+use crate::run::line::refusals::ListCheck;
+use crate::run::line::request::RunRequest;
 use std::collections::VecDeque;
 use std::mem;
 use std::sync::Arc;
@@ -41,6 +44,7 @@ pub enum Content {
 /// An input list that has been opened, and is not assigned to a job yet.
 pub struct OpenList {
     list: List,
+    check: ListCheck,
     /// The first inputs of the list, which `sample` has read ahead.
     peeked: VecDeque<ListRecord>,
 }
@@ -60,17 +64,27 @@ pub struct Feed {
 
 impl OpenList {
     /// Opens the list that `config` describes. Blocks on a named pipe, and while a CSV file is validated.
-    pub fn open(config: ListConfig, keep_order: bool, report: &Report) -> Result<Self, Fault> {
+    pub fn open(
+        config: ListConfig,
+        request: &RunRequest,
+        plan: &Plan,
+        report: &Report,
+    ) -> Result<Self, Fault> {
+        let check = ListCheck::new(request, plan, &config)?;
         let mut list = List::open(config, report)?;
         if list.is_typed() {
             report.note(WORDS_TIP);
         }
-        if keep_order {
+        if request.output.keeps_order {
             list.keep_order();
         }
 
         let peeked = VecDeque::new();
-        Ok(Self { list, peeked })
+        Ok(Self {
+            list,
+            check,
+            peeked,
+        })
     }
 
     /// Returns the first inputs, and whether they are the whole list. On a pipe, this waits only for the first records.
@@ -102,7 +116,7 @@ impl OpenList {
             list: self.list,
             peeked: self.peeked,
             inputs_before: memory.matcher.inputs(),
-            selector: Selector::new(memory, review, outputs),
+            selector: Selector::new(self.check, memory, review, outputs),
             started: Instant::now(),
             content: Content::Empty,
             ahead: VecDeque::new(),

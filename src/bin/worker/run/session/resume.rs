@@ -248,6 +248,11 @@ fn apply_options(
 
     let worker = &args.worker;
     refusals::check_work(request, &work, &args)?;
+    if job.record.sent != Some(1)
+        && let Some(fault) = refusals::redirection::refusal(&work, &args, &request.typed_line())
+    {
+        return Err(fault);
+    }
     announce(job, &work, report);
     if request.has_command()
         && let Some(warning) = worker.command.unreplaced_out_warning()

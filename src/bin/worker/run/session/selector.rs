@@ -6,6 +6,7 @@ use super::partial_files::PartialFiles;
 use super::review::Review;
 use super::sink::LedgerSink;
 use crate::run::line::plan::Plan;
+use crate::run::line::refusals::ListCheck;
 use std::collections::VecDeque;
 use std::mem;
 use wq_base::output::Report;
@@ -33,6 +34,7 @@ impl Memory {
 }
 
 pub struct Selector {
+    check: ListCheck,
     partial_files: PartialFiles,
     pub matcher: Matcher,
     pub grouper: Option<Grouper>,
@@ -43,8 +45,14 @@ pub struct Selector {
 }
 
 impl Selector {
-    pub fn new(memory: Memory, review: Review, outputs: Option<OutputCheck>) -> Self {
+    pub fn new(
+        check: ListCheck,
+        memory: Memory,
+        review: Review,
+        outputs: Option<OutputCheck>,
+    ) -> Self {
         Self {
+            check,
             partial_files: PartialFiles::default(),
             matcher: memory.matcher,
             grouper: memory.grouper,
@@ -63,10 +71,12 @@ impl Selector {
         report: &Report,
     ) -> Result<usize, Fault> {
         self.partial_files.leave_out(records, report);
+        self.check.check_inputs(records)?;
         let count = records.len();
 
         if let Some(grouper) = &mut self.grouper {
             grouper.regroup(records, lookahead, &mut self.matcher, &self.review);
+            self.check.check_groups(records)?;
         } else {
             let mut observer = self.review.observer(records);
             self.matcher

@@ -71,7 +71,7 @@ pub fn start(
 
     let review = Review::new(&record, &plan.args.worker.command);
     let memory = Memory::of_new_job(&plan)?;
-    let list = OpenList::open(list, request.output.keeps_order, report)?;
+    let list = OpenList::open(list, request, &plan, report)?;
     if request.is_dry_run {
         let ledger = Ledger::new(Order::AsFinished);
         return print_commands(&plan, list, memory, &review, &ledger, report);

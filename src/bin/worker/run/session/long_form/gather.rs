@@ -118,7 +118,7 @@ impl Gathered {
     }
 
     pub fn take_or_open_list(&mut self, call: &Call, report: &Report) -> Result<OpenList, Fault> {
-        let open = || OpenList::open(call.list.clone(), call.request.output.keeps_order, report);
+        let open = || OpenList::open(call.list.clone(), call.request, &call.plan, report);
         self.list.take().map_or_else(open, Ok)
     }
 
