@@ -7,6 +7,7 @@ fn user_with_files() -> User {
     user.write("a", "1\n");
     user.write("b", "2\n");
     user.write("list", "a\nb\n");
+    user.write("rows", "\"x, y\",a\n");
     user
 }
 
@@ -69,6 +70,12 @@ fn a_wrong_line_neither_runs_nor_creates_anything_nor_shows_its_command() {
         ("rm KEY a b < /dev/null", "<COMMAND> ::: <INPUTS>"),
         ("--resume -- rm KEY a b < /dev/null", "no list"),
         ("--resume -q nightly rm KEY a <&-", "no list"),
+        ("'wc -l {} > KEY' ::: a b", "write `>|`"),
+        ("--resume 'wc -l {} > KEY' < list", "write `>|`"),
+        ("-n 2 'cat {} > KEY' ::: a b list", "write `>|`"),
+        ("-n 1 --stdin 'cat > KEY' :::: list", "write `>|`"),
+        ("sh -c 'wc $1 > KEY' sh ::: a b", "write `>|`"),
+        (r#"-C , touch KEY{2} ::: x,y '"a,b",c'"#, "value of input 2"),
         ("-C , cp {1} KEY{-1} ::: a,b", "negative positions"),
         ("--tagstring '{= s/a/b/ =}' rm KEY ::: a", "not supported"),
         ("--joblog list rm KEY :::: list", "names the list"),
@@ -110,6 +117,9 @@ fn the_corrected_line_does_what_was_meant() {
         ("cp {} {1}.bak ::: a b", "cmp b b.bak"),
         ("mv {} {2}.bak ::: a b", "grep 1 a.bak"),
         ("-X sh -c 'for f; do rm $f; done' ::: a b", "[ ! -e a ]"),
+        ("-j 1 'cat {} >all' ::: a b", "cat a b | cmp - all"),
+        ("-C, cp {2} {1} :::: rows", "cmp a 'x, y'"),
+        ("--colsep , --file rows touch", "[ -e 'x, y' ]"),
         ("--joblog list rm :::: list", "grep 'rm b' list.joblog"),
         ("--output='~/{}' cp {} {out} ::: a", "cmp a home/a"),
     ] {
@@ -129,6 +139,7 @@ fn a_line_that_may_be_right_is_not_refused() {
     let user = user_with_files();
     user.write("-k", "");
     user.write("x\ny", "");
+    user.bash("mkfifo fifo").expect(0);
 
     for line in [
         // The ways out that the refusals name.
@@ -145,6 +156,8 @@ fn a_line_that_may_be_right_is_not_refused() {
         "-X sh -c 'for f; do :; done # $0' ::: a b",
         "--file /dev/null rm < /dev/null",
         "rm < <(true)",
+        "'wc {} >| counts' ::: a b",
+        "--csv rows --csv-no-quotes --csv-columns 1,2,3 echo {2}",
         // Lines that only resemble a mistake.
         "echo {1} {2} ::: \"$(cat list)\" :::: list",
         "echo HEAD@{1} {} ::: a",
@@ -173,9 +186,44 @@ fn a_line_that_may_be_right_is_not_refused() {
         "git diff @{-1} {1} {2} ::: a ::: b",
         "-S host --workdir '~/x' true ::: a",
         "-I _ --log-dir my_logs true ::: a",
+        "'wc {} > counts' ::: a",
+        "-n 2 'wc {} > counts' ::: a b",
+        "-j 1 -X 'wc {} > counts' ::: a b",
+        "'wc {} > /dev/stdout; wc {} > fifo' ::: a b",
+        "-S host --transfer 'wc {} > counts' ::: a b",
+        "--halt now,success=1 'try {} && echo {} > found' ::: a b",
+        r#"-C , echo {1} ::: 'a,"b,c"'"#,
     ] {
         user.bash(&format!("worker run --dry-run {line}")).expect(0);
     }
+}
+
+#[test]
+fn a_list_that_cannot_be_judged_ahead_stops_before_its_mistake() {
+    let user = user_with_files();
+
+    let slow_list = "{ echo a; until [ -s all ]; do sleep 0.02; done; echo b; }";
+    user.bash(&format!("{slow_list} | worker run 'cat {{}} > all'"))
+        .expect(2)
+        .says("write `>|`");
+    assert_eq!(user.read("all"), "1\n");
+
+    for line in [
+        "worker run -j 2 -X 'cat {} > never' ::: a b",
+        "cat rows | worker run -C , touch never {2}",
+    ] {
+        user.bash(line).expect(2);
+        assert!(!user.path("never").exists(), "{line}");
+    }
+}
+
+#[test]
+fn a_checked_file_on_stdin_is_still_read_from_where_it_stood() {
+    let user = User::new();
+    user.write("rows", "title\na,1\nb,2\n");
+
+    let ended = user.bash("{ read -r _; worker run --dry-run -C , echo {2}; } < rows");
+    assert_eq!(ended.expect(0).stdout, "echo 1\necho 2\n");
 }
 
 #[test]

@@ -171,7 +171,7 @@ fn the_hints_of_a_run_do_not_advise_new_task() {
     for (arguments, hint) in [
         ("true < list.json", "| worker run --fields COMMAND`"),
         ("--csv list.json true", "| worker run --fields COMMAND`"),
-        ("--colsep , true {1} ::: '\"a,b\",c'", "--csv FILE`"),
+        ("--colsep , true {1} ::: '\"a\",c'", "--csv FILE`"),
         ("true {} ::: $'a\\n' b", "ends with a newline"),
     ] {
         let ended = user.bash(&format!("worker run {arguments}")).says(hint);
