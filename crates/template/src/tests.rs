@@ -27,13 +27,10 @@ fn parts_of_paths_are_those_of_gnu_parallel() {
     for (path, parts) in [
         ("a.b/c", "a.b/c|c|a.b|c"),
         ("a/b.tar.gz", "a/b.tar|b.tar.gz|a|b.tar"),
-        (".bashrc", "|.bashrc|.|"),
-        ("dir/.bashrc", "dir/|.bashrc|dir|"),
         ("a//b.c", "a//b|b.c|a|b"),
         ("noext", "noext|noext|.|noext"),
         ("/abs.x", "/abs|abs.x|/|abs"),
         ("/", "/||/|"),
-        ("..", ".|..|.|."),
         ("x.", "x|x.|.|x"),
         ("", "||.|"),
         ("http://h/x.jpg?q=1", "http://h/x|x.jpg?q=1|http://h|x"),
@@ -46,8 +43,23 @@ fn parts_of_paths_are_those_of_gnu_parallel() {
 }
 
 #[test]
+fn a_leading_dot_starts_no_extension() {
+    let stored = Syntax::Stored(Rules::Format16, Syntax::Standard.into());
+    for (path, parts, stored_parts) in [
+        (".env", ".env|.env", "|"),
+        ("a.b/.env", "a.b/.env|.env", "a.b/|"),
+        (".git/", ".git/|.git", ".git/|"),
+        (".env.local", ".env|.env", ".env|.env"),
+        ("..", "..|..", ".|."),
+    ] {
+        assert_eq!(filled("{.}|{/.}", path, &Syntax::Standard).unwrap(), parts);
+        assert_eq!(filled("{.}|{/.}", path, &stored).unwrap(), stored_parts);
+    }
+}
+
+#[test]
 fn a_directory_has_its_name_despite_a_final_slash() {
-    let stored = Syntax::OfFormat15(Syntax::Standard.into());
+    let stored = Syntax::Stored(Rules::Format15, Syntax::Standard.into());
     for (path, parts, stored_parts) in [
         ("data/x/", "x|data|x", "|data|"),
         ("dir.x/", "dir.x|.|dir", "|.|"),
@@ -80,7 +92,7 @@ fn json_and_nested_parameters_keep_their_braces_beside_named_fields() {
         assert_eq!(filled(word, row, &Syntax::Fields).unwrap(), whole);
     }
 
-    let stored = Syntax::OfFormat15(Syntax::Fields.into());
+    let stored = Syntax::Stored(Rules::Format15, Syntax::Fields.into());
     assert_eq!(
         filled("${A:-${B}} {n}", row, &stored).unwrap(),
         "${A:-${B} 1"
@@ -256,12 +268,16 @@ fn quoted_csv_is_recognised() {
 
 #[test]
 fn hints_spare_shell_parameters_and_regular_expressions() {
-    let count = |word: &str, syntax| literal_placeholder_hints(&[word.into()], &syntax).len();
-    assert_eq!(count("{%} out/{1.} {2}", Syntax::Standard), 2);
-    assert_eq!(count(r"${1} [0-9]{4} \d{2}", Syntax::Standard), 0);
-    assert_eq!(count("{1}", columns(",")), 0);
-    assert_eq!(count("in/{File", Syntax::Fields), 1);
-    assert_eq!(count("{File name} {{x", Syntax::Fields), 0);
+    let has_hint = |word: &str, syntax| literal_placeholder_hint(&[word.into()], &syntax).is_some();
+    assert!(has_hint("gpu{%}", Syntax::Standard));
+    assert!(!has_hint("HEAD@{1} a{2} ${%}", Syntax::Standard));
+    assert!(has_hint("in/{File", Syntax::Fields));
+    assert!(!has_hint("{File name} {{x", Syntax::Fields));
+
+    let lacks = |word: &str, syntax| lacks_positions(&[word.into()], &syntax);
+    assert!(lacks("out/{1.}", Syntax::Standard));
+    assert!(!lacks(r"${1} [0-9]{4} \d{2}", Syntax::Standard));
+    assert!(!lacks("{1}", columns(",")));
 }
 
 #[test]
@@ -310,4 +326,46 @@ fn only_a_forgotten_option_explains_unfilled_braces() {
             "{line}"
         );
     }
+}
+
+#[test]
+fn an_unfilled_position_counts_where_a_name_begins() {
+    let lists = |count| Syntax::Lists {
+        count,
+        separator: None,
+        custom: None,
+    };
+    let in_line = |line: &str, syntax| unfilled_position(&[line.into()], true, &syntax);
+    let in_words = |words: &[&str]| {
+        let words: Vec<_> = words.iter().map(OsString::from).collect();
+        unfilled_position(&words, false, &Syntax::Standard)
+    };
+
+    for line in [
+        "mv {} {2}.bak",
+        "cat {} >\"{2}\"",
+        "cp {} $HOME/{2}",
+        "echo $(cat {2})",
+    ] {
+        assert_eq!(in_line(line, lists(1)).as_deref(), Some("{2}"), "{line}");
+        assert_eq!(in_line(line, lists(2)), None, "{line}");
+        assert_eq!(in_line(line, columns(",")), None, "{line}");
+        assert_eq!(
+            in_line(line, Syntax::Custom("@".to_owned())),
+            None,
+            "{line}"
+        );
+    }
+    assert_eq!(in_words(&["mv", "{}", "a/{2/.}"]).unwrap(), "{2/.}");
+    assert!(in_words(&["sh", "-c", "mv \"$1\" {2}", "sh", "{}"]).is_some());
+
+    for line in [
+        "sed -E 's/ {2}/x/; s/\\/{2}/x/' {}",
+        "grep -E 'a{2}' {} # {2}",
+        "echo {2..5} {2,3} ${2} {0} @{2}",
+        "echo {2\\}",
+    ] {
+        assert_eq!(in_line(line, lists(1)), None, "{line}");
+    }
+    assert_eq!(in_words(&["grep", "-E", "^ {2}a", "{}"]), None);
 }

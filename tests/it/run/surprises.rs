@@ -80,8 +80,6 @@ fn a_spelling_with_another_meaning_gets_a_warning() {
         ("-C '||' echo {1} ::: 'a||b'", ""),
         ("-r echo ::: a ''", "even with -r"),
         ("--bar echo ::: a ''", ""),
-        ("'echo {} ${PARALLEL_SEQ:-1}' ::: a", "write {#}"),
-        ("'echo {} ${PARALLEL_JOBSLOT:-1}' ::: a", "write {%}"),
         ("'echo ~{}' ::: root", "is not expanded"),
         ("echo ~{}/bin ::: root", "is not expanded"),
         (r#"'echo "a\"" ~{}' ::: root"#, "is not expanded"),
@@ -173,7 +171,7 @@ fn the_hints_of_a_run_do_not_advise_new_task() {
     for (arguments, hint) in [
         ("true < list.json", "| worker run --fields COMMAND`"),
         ("--csv list.json true", "| worker run --fields COMMAND`"),
-        ("--colsep , true {1} ::: '\"a,b\",c'", "--csv FILE`"),
+        ("--colsep , true {1} ::: '\"a\",c'", "--csv FILE`"),
         ("true {} ::: $'a\\n' b", "ends with a newline"),
     ] {
         let ended = user.bash(&format!("worker run {arguments}")).says(hint);

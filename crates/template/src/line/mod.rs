@@ -7,6 +7,7 @@
 //! groups of inputs.
 
 mod findings;
+mod fixed_redirection;
 mod guard;
 mod hole;
 mod readers;
@@ -14,13 +15,16 @@ mod repetition;
 mod scanner;
 mod token;
 mod usage;
+mod word_texts;
 mod words;
 
+pub use fixed_redirection::{FixedRedirection, fixed_redirections};
 pub use guard::{
     Dialect, EXECUTABLE_VARIABLE, GuardedScript, UNNAMED_PIPE_FAILURE, Variable, guard, is_guarded,
     take_pipe_failure,
 };
 pub(super) use hole::{Reader, quoted_value};
+pub(super) use word_texts::word_texts;
 
 use findings::{Exposure, Findings, is_name};
 use hole::Number;

@@ -11,6 +11,9 @@ use wq_options::GivenOption;
 /// The maximum number of words of the lists that a line shows. A glob may have produced thousands.
 const MAX_LIST_WORDS: usize = 10;
 
+/// What a line has in place of inputs that are not shown. A shell rejects that line.
+const INPUTS: &str = "<INPUTS>";
+
 #[derive(Clone, Debug)]
 pub struct TypedLine {
     /// The words between `worker` and the command, quoted for a shell.
@@ -66,6 +69,15 @@ impl TypedLine {
         }
     }
 
+    /// Adds a list whose inputs the user must fill in.
+    pub fn with_unknown_inputs(self) -> Self {
+        Self {
+            lists: vec![":::".to_owned(), INPUTS.to_owned()],
+            has_visible_change: true,
+            ..self
+        }
+    }
+
     /// Adds the `words` of options after the other options.
     pub fn with_options(mut self, words: &[impl AsRef<OsStr>]) -> Self {
         let has_dashes = self.options.last().is_some_and(|word| word == "--");
@@ -74,6 +86,27 @@ impl TypedLine {
         self.options.splice(at..at, words);
         self.has_visible_change = true;
         self
+    }
+
+    /// Removes an option with its value. Returns `None` unless the option was typed by itself, under one of its `names`.
+    pub fn without_option(mut self, names: &[&str]) -> Option<Self> {
+        let has_joined_value = |word: &str, name: &str| {
+            let value = word.trim_start_matches(['$', '\'']).strip_prefix(name);
+            value.is_some_and(|value| value.starts_with('=') || !name.starts_with("--"))
+        };
+
+        let mut words = self.options.iter().enumerate();
+        let removed = words.find_map(|(at, word)| {
+            if names.contains(&word.as_str()) {
+                return Some(at..self.options.len().min(at + 2));
+            }
+            let is_option = names.iter().any(|name| has_joined_value(word, name));
+            is_option.then_some(at..at + 1)
+        })?;
+
+        self.options.drain(removed);
+        self.has_visible_change = true;
+        Some(self)
     }
 
     /// Replaces the value of `option` with `new`, which is not quoted. The option may have been typed under an alias.
@@ -143,7 +176,7 @@ fn describe_lists(words: &[OsString]) -> Vec<String> {
     for list in words.chunk_by(|_, next| !is_separator(next)) {
         match list {
             [separator, _, ..] if !shows_inputs && (separator == ":::" || separator == ":::+") => {
-                described.extend([for_shell(separator), "<INPUTS>".to_owned()]);
+                described.extend([for_shell(separator), INPUTS.to_owned()]);
             }
             _ => described.extend(list.iter().map(|word| for_shell(word))),
         }

@@ -3,7 +3,8 @@
 use super::CommandArgs;
 use wq_files::output_file::ExtraFiles;
 use wq_template::{
-    ScriptMistake, group_mistake, literal_placeholder_hints, script_mistake, unreplaced_out_warning,
+    ScriptMistake, group_mistake, lacks_positions, literal_placeholder_hint, script_mistake,
+    unreplaced_out_warning,
 };
 
 impl CommandArgs {
@@ -12,10 +13,14 @@ impl CommandArgs {
         unreplaced_out_warning(&self.command, &self.syntax())
     }
 
-    /// Returns warnings about arguments that look like placeholders but are passed literally.
-    pub fn hints(&self) -> Vec<String> {
-        let words = [&self.command, self.output.as_slice()].concat();
-        literal_placeholder_hints(&words, &self.input_syntax())
+    /// Returns a warning about text that looks like a placeholder but is passed literally.
+    pub fn hint(&self) -> Option<&'static str> {
+        literal_placeholder_hint(&self.words_and_output(), &self.input_syntax())
+    }
+
+    /// Whether text such as `{1}` is passed literally, because an input has only one value.
+    pub fn lacks_positions(&self) -> bool {
+        lacks_positions(&self.words_and_output(), &self.input_syntax())
     }
 
     /// Returns a usage error that clap cannot detect, if these options have such an error.
@@ -148,31 +153,34 @@ impl CommandArgs {
         ))
     }
 
-    /// Returns the usage error in the placeholders of a command such as `sh -c SCRIPT`, if any.
+    /// Returns the usage error if a command such as `sh -c SCRIPT` would run a placeholder's value as code.
     fn shell_script_mistake(&self) -> Option<String> {
-        let mistake = script_mistake(&self.command, &self.syntax())?;
+        let runs_task =
+            |syntax| script_mistake(&self.command, &syntax) == Some(ScriptMistake::RunsTask);
+        if self.body_as_code || !runs_task(self.syntax()) {
+            return None;
+        }
 
         // The message names the placeholder at fault. That is `{out}` if the mistake disappears once only the task's
         // own placeholders are considered.
-        let is_caused_by_out = script_mistake(&self.command, &self.input_syntax()).is_none();
+        let is_caused_by_out = !runs_task(self.input_syntax());
         let placeholder = if is_caused_by_out {
             "{out}"
         } else {
             let default = if self.fields { "{name}" } else { "{}" };
             self.replace.as_deref().unwrap_or(default)
         };
-        let example = format!("sh -c 'convert \"$1\"' sh {placeholder}");
 
-        match mistake {
-            ScriptMistake::RunsTask if self.body_as_code => None,
-            ScriptMistake::RunsTask => Some(format!(
-                "`{placeholder}` in a shell's script would run the task's body as code; pass it as an \
-                 argument, as in: {example} (or allow it with --body-as-code)"
-            )),
-            ScriptMistake::LacksName => Some(format!(
-                "the first word after a shell's script becomes the script's name, `$0`; put `sh` before \
-                 `{placeholder}`, as in: {example}"
-            )),
-        }
+        Some(format!(
+            "`{placeholder}` in a shell's script would run the task's body as code; pass it as an argument, as in: \
+             sh -c 'convert \"$1\"' sh {placeholder} (or allow it with --body-as-code)"
+        ))
+    }
+
+    /// Whether the script of `sh -c` would miss the value that becomes its `$0`.
+    pub fn lacks_script_name(&self) -> bool {
+        let program = self.command.iter().take(1).cloned();
+        let words: Vec<_> = program.chain(self.arguments()).collect();
+        !self.shell && script_mistake(&words, &self.syntax()) == Some(ScriptMistake::LacksName)
     }
 }

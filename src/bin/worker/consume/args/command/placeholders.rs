@@ -3,7 +3,7 @@
 use super::CommandArgs;
 use std::ffi::OsString;
 use std::num::NonZeroUsize;
-use wq_template::{Evaluation, Line, OutputTemplate, Syntax};
+use wq_template::{Evaluation, Line, OutputTemplate, Rules, Syntax};
 
 impl CommandArgs {
     /// Returns the number of input lists, if the placeholders `{1}`, `{2}` and so on stand for their values.
@@ -67,11 +67,6 @@ impl CommandArgs {
             .collect()
     }
 
-    /// Whether `{}` stands for the whole row of `--colsep`, so that the command gets all columns as one word.
-    pub fn has_whole_row(&self) -> bool {
-        matches!(self.syntax_of_options(), Syntax::Columns { .. })
-    }
-
     /// Returns the parsed template of `--output`, if that option is given.
     pub fn output(&self) -> Option<OutputTemplate> {
         let text = self.output.as_ref()?.as_encoded_bytes();
@@ -99,7 +94,8 @@ impl CommandArgs {
         Ok(Some(line))
     }
 
-    pub(super) fn syntax(&self) -> Syntax {
+    /// Returns the syntax of all placeholders.
+    pub fn syntax(&self) -> Syntax {
         match self.output().filter(|_| self.protocol().is_none()) {
             Some(template) => Syntax::WithOutput(template.into()),
             None => self.input_syntax(),
@@ -109,11 +105,14 @@ impl CommandArgs {
     /// Returns the syntax of the placeholders that are filled from the task. That leaves out only `{out}`, the
     /// placeholder for the output file.
     pub fn input_syntax(&self) -> Syntax {
-        if self.has_format_15 {
-            Syntax::OfFormat15(self.syntax_of_options().into())
+        let rules = if self.has_format_15 {
+            Rules::Format15
+        } else if self.has_format_16 {
+            Rules::Format16
         } else {
-            self.syntax_of_options()
-        }
+            return self.syntax_of_options();
+        };
+        Syntax::Stored(rules, self.syntax_of_options().into())
     }
 
     fn syntax_of_options(&self) -> Syntax {
