@@ -28,6 +28,10 @@ pub enum Cause {
     Directory,
     /// A file that the input names has changed since the input succeeded.
     File,
+    /// All inputs of a new group of `-n` have succeeded, but in other groups.
+    Group,
+    /// Only some inputs of a new group of `-n` have succeeded, in other groups.
+    PartlyNewGroup,
     /// The job was finished with another command.
     JobCommand,
     /// A variable that the job's command names had another value.
@@ -59,16 +63,19 @@ impl Cause {
     /// Returns the narrowest choice that accepts this cause, if any does.
     fn accepted_by(self) -> Option<OnChange> {
         match self {
-            Self::Command | Self::Cell | Self::JobCommand | Self::Variable | Self::Stdout => {
-                Some(OnChange::Skip)
-            }
+            Self::Command
+            | Self::Cell
+            | Self::Group
+            | Self::JobCommand
+            | Self::Variable
+            | Self::Stdout => Some(OnChange::Skip),
             Self::Growth | Self::Directory | Self::File => Some(OnChange::SkipAll),
-            Self::OtherInput => None,
+            Self::OtherInput | Self::PartlyNewGroup => None,
         }
     }
 
-    /// Returns the line that reports `count` inputs with this cause, with both ways on. `example` names a file, a job or a
-    /// variable, as the cause requires.
+    /// Returns the line that reports `count` inputs with this cause, with both ways on. `example` names a file, an input, a job
+    /// or a variable, as the cause requires.
     pub fn report(self, count: u64, example: &str) -> String {
         let (verb, pronoun, such_as) = match count {
             1 => ("is", "it", ""),
@@ -80,16 +87,33 @@ impl Cause {
             such_as
         };
 
-        let other_way = match self.accepted_by() {
-            Some(OnChange::SkipAll) => "`--changed skip-all` to accept what was done",
-            Some(_) => "`--changed skip` to accept what was done",
-            None => "give each input an output of its own",
-        };
         format!(
-            "{} {verb} outdated: {such_as}{}; add `--changed run` to run {pronoun} again, or {other_way}",
+            "{} {verb} outdated: {such_as}{}; {}",
             counted(count, "input"),
             self.describe(example),
+            self.ways_on(pronoun),
         )
+    }
+
+    fn ways_on(self, pronoun: &str) -> String {
+        let other_way = match (self, self.accepted_by()) {
+            (Self::Group, _) => {
+                "`--changed skip` to accept what was done, or `-X`, as in `-X -n N`, if the inputs of a group are independent"
+            }
+            (Self::PartlyNewGroup, _) => {
+                "`-X`, as in `-X -n N`, to run only the new inputs if the inputs of a group are independent"
+            }
+            (_, Some(OnChange::SkipAll)) => "`--changed skip-all` to accept what was done",
+            (_, Some(_)) => "`--changed skip` to accept what was done",
+            (_, None) => "give each input an output of its own",
+        };
+
+        match self {
+            Self::Group | Self::PartlyNewGroup => {
+                format!("add `--changed run` to run each such group whole, or {other_way}")
+            }
+            _ => format!("add `--changed run` to run {pronoun} again, or {other_way}"),
+        }
     }
 
     fn describe(self, example: &str) -> String {
@@ -102,6 +126,10 @@ impl Cause {
             }
             Self::Directory => format!("the input file of the directory `{example}` has changed"),
             Self::File => format!("`{example}` is new or has changed since its input succeeded"),
+            Self::Group => format!("`{example}` has succeeded, but in another group"),
+            Self::PartlyNewGroup => {
+                format!("`{example}` has succeeded, but is now in a group with a new input")
+            }
             Self::JobCommand => format!("job {example} was finished with another command"),
             Self::Variable => format!("${example} had another value"),
             Self::Stdout => {
@@ -125,6 +153,8 @@ mod tests {
             (Cause::JobCommand, [true, true]),
             (Cause::Variable, [true, true]),
             (Cause::Stdout, [true, true]),
+            (Cause::Group, [true, true]),
+            (Cause::PartlyNewGroup, [false, false]),
             (Cause::File, [false, true]),
             (Cause::Growth, [false, true]),
             (Cause::Directory, [false, true]),

@@ -11,7 +11,8 @@
 //!
 //! - [`matching`] finds the positions of a list's inputs by their `digests`, and `turns` orders their outputs.
 //! - [`merging`] adds what the other jobs of the same line have done.
-//! - [`members`] recognizes the single inputs of a job whose positions are groups of arguments.
+//! - [`members`] recognizes the single inputs of a job whose positions are groups of arguments, and [`groups`] recognizes
+//!   those groups as a whole.
 //! - [`mod@format`] encodes the entries, and reads them up to a torn one.
 //! - `journal` is the file, which has a `reserve` for a full disk, and `syncer` writes it to disk in the background,
 //!   after the `results`. Its `checkpoint` says which successes can be trusted after a power cut or a failed sync.
@@ -20,6 +21,7 @@
 mod checkpoint;
 mod digests;
 pub mod format;
+pub mod groups;
 mod journal;
 mod legacy;
 pub mod matching;
@@ -233,6 +235,14 @@ impl Ledger {
         last.max(self.length).max(self.before_list).unwrap_or(0)
     }
 
+    pub fn order(&self) -> Order {
+        self.order
+    }
+
+    pub fn has_had_several_lists(&self) -> bool {
+        self.before_list.is_some()
+    }
+
     pub fn set_length(&mut self, length: u64) {
         self.length = Some(length);
     }
@@ -283,6 +293,11 @@ impl Ledger {
     pub(crate) fn is_delivered(&self, position: u64) -> bool {
         let state = self.states.get(position);
         state.has_succeeded() && state.is_settled()
+    }
+
+    /// Whether the input has not succeeded, and is not in the job's latest list.
+    pub(crate) fn is_unlisted(&self, position: u64) -> bool {
+        self.states.get(position).is_unlisted
     }
 
     pub fn is_finished(&self, position: u64) -> bool {

@@ -1,4 +1,6 @@
 //! The inputs of a group are separate arguments, and `--resume` knows each of them.
+//!
+//! `whole_groups` has the rules of `--resume` that are special to `-n`.
 
 use super::User;
 use crate::env::{Shell, replay};
@@ -14,7 +16,7 @@ run() { worker run --quiet -k "$@"; }
 mkdir bad; printf '#!/bin/sh\nfor a; do [ ! -e "bad/$a" ] || exit 1; done\necho "$@"\n' > job; chmod +x job
 "#;
 
-fn check(transcript: &str) {
+pub(super) fn check(transcript: &str) {
     let mut shell = Shell::new();
     shell.run(FUNCTIONS);
     replay(&mut shell, transcript);
@@ -112,7 +114,7 @@ $ touch bad/5; seq 9 | run -X -j 3 ./job {#}: {} 2> /dev/null
 $ rm bad/5; seq 11 | run --resume -X -j 2 --dry-run ./job {#}: {}
 ./job 2: 4 5 6
 ./job 4: 10 11
-$ printf '%s\n' 9 6 0 4 1 | run --resume -n 9 ./job {#}: {} | cut -d ' ' -f 2- | xargs
+$ printf '%s\n' 9 6 0 4 1 | run --resume -X -n 9 -j 1 ./job {#}: {} | cut -d ' ' -f 2- | xargs
 6 0 4
 $ seq 0 9 | run --resume -X -j 1 ./job {#}: {} | cut -d ' ' -f 2-
 5
@@ -129,29 +131,14 @@ y b
 }
 
 #[test]
-fn resuming_never_mixes_two_pairs() {
-    check(
-        r#"
-$ mkdir out; for name in a b c d; do echo $name > $name; done; run --resume -n 2 cp ::: a out b out
-$ run --resume -n 2 cp ::: c out d out 2> /dev/null
-[exit 1]
-$ cat d; run -n 2 sh -c 'for name do echo "$name"; done | xargs' sh ::: a b c d
-d
-a b
-c d
-"#,
-    );
-}
-
-#[test]
 fn the_rest_of_a_group_is_not_taken_for_that_group() {
     check(
         r"
-$ touch bad/a; run --resume -n 3 ./job ::: a b c 2> /dev/null
+$ touch bad/a; run --resume -X -j 1 ./job ::: a b c 2> /dev/null
 [exit 1]
-$ run --resume -n 3 ./job ::: b
+$ run --resume -X -j 1 ./job ::: b
 b
-$ rm bad/a; run --resume -n 3 ./job ::: a b c | xargs
+$ rm bad/a; run --resume -X -j 1 ./job ::: a b c | xargs
 a c
 ",
     );
@@ -165,7 +152,7 @@ $ run -n 2 ./job ::: a b c d | xargs; touch bad/c; run -n 2 ./job ::: e f b c 2>
 a b c d
 e f
 [exit 1]
-$ all() { run --resume -n 2 ./job ::: a b c d e f 2> /dev/null; }; all
+$ all() { run --resume -X -j 2 ./job ::: a b c d e f 2> /dev/null; }; all
 b
 [exit 1]
 $ rm bad/c; all; all
@@ -178,7 +165,7 @@ c
 fn a_changed_file_outdates_only_its_own_input() {
     check(
         r#"
-$ all() { run --resume -n 3 "$@" ./job ::: a b c; }; touch a b c; all
+$ all() { run --resume -X -j 1 "$@" ./job ::: a b c; }; touch a b c; all
 a b c
 $ echo new > b; all 2>&1
 error: 1 input is outdated…

@@ -27,6 +27,9 @@ mod lists;
 /// Several inputs in one command: `-n` and `-X`.
 mod groups;
 
+/// A group of `-n` stays whole when its job is resumed.
+mod whole_groups;
+
 /// Lines for the shell, and lists of commands.
 mod shell;
 

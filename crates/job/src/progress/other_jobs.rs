@@ -4,6 +4,7 @@ use crate::lookup::all_jobs;
 use crate::store::Job;
 use wq_base::output::Report;
 use wq_base::{Fault, counted};
+use wq_ledger::groups::{EarlierGroups, EarlierGroupsBuilder, StoredGroups};
 use wq_ledger::members::{Memberships, MembershipsBuilder};
 use wq_ledger::merging::{Merger, Verdicts};
 use wq_ledger::{Entry, Ledger};
@@ -38,6 +39,28 @@ pub fn memberships(jobs: &[&Job], continued: &Job, ledger: &Ledger) -> Result<Me
         } else {
             builder.add_other(&job.read_members()?, &job.read_ledger()?);
         }
+    }
+    Ok(builder.finish())
+}
+
+/// Like [`memberships`], for groups that must stay whole.
+pub fn earlier_groups(
+    jobs: &[&Job],
+    continued: &Job,
+    ledger: &Ledger,
+) -> Result<EarlierGroups, Fault> {
+    let mut builder = EarlierGroupsBuilder::default();
+    for job in jobs {
+        let is_own = job.path() == continued.path();
+        let ledger = if is_own { ledger } else { &job.read_ledger()? };
+
+        builder.add(StoredGroups {
+            members: &job.read_members()?,
+            digests: &job.read_digests(|digests| digests.collect::<Vec<_>>())?,
+            ledger,
+            is_own,
+            may_be_torn: job.record.may_have_torn_groups(ledger),
+        });
     }
     Ok(builder.finish())
 }

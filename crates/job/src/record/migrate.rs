@@ -8,12 +8,13 @@
 //! | up to 9 | 0.6.0 | A record has neither `places` nor `successes`. |
 //! | 12 to 15 | 0.9.0 to 1.2.0 | The options have a word that makes older releases refuse the job. |
 //! | up to 15 | 1.2.0 | A job retries by default. `{/}` of `dir/` is empty, and with `--fields`, `}}` is always one brace. |
+//! | 16 | 2.0.0 | A record lacks `keeps_groups_whole`: under `-n`, the successes were cut out of the groups of a later list. |
 
 use super::Record;
 use super::place::Place;
 use super::word::Word;
 use serde::{Deserialize as _, Deserializer};
-use wq_ledger::Totals;
+use wq_ledger::{Ledger, Totals};
 use wq_options::GivenOption;
 use wq_options::name::Name;
 
@@ -72,6 +73,11 @@ impl Record {
     pub fn workdir_place(&self) -> Option<Place> {
         let place = self.places.workdir.clone();
         place.or_else(|| Some(Place::without_identity(&self.workdir()?)))
+    }
+
+    /// Whether the groups in the job's `ledger` may differ from those that `-n` makes of the job's unchanged list.
+    pub(crate) fn may_have_torn_groups(&self, ledger: &Ledger) -> bool {
+        !self.keeps_groups_whole && ledger.has_had_several_lists()
     }
 
     /// Returns how many successes a ledger with these `totals` should have. Without a stored number, a job that has

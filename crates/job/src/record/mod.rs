@@ -67,12 +67,16 @@ pub struct Record {
     /// How many inputs had succeeded at the end of the job's latest run, not counting runs that were killed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub successes: Option<u64>,
-    /// How many inputs of the latest list have succeeded, but are outdated because their files have changed since.
+    /// How many inputs of the latest list are outdated, because their files or their groups have changed since a success.
     #[serde(default)]
     pub changed_inputs: u64,
     /// Whether the latest call of the job's line has run nothing, because the job's earlier work was outdated.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_refused: bool,
+    /// Whether the job's latest list got groups of arguments from a release that never tears those of `-n`. Records of release
+    /// 2.0.0 and earlier lack this field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_groups_whole: bool,
     /// Whether this job was started from within a task of another job.
     #[serde(default)]
     pub is_nested: bool,

@@ -30,7 +30,7 @@ pub enum Transition {
     StdoutAbandoned,
     /// The whole list has been sent. The value is the number of inputs that the job now has.
     ListSent(u64),
-    /// This many inputs of the list are outdated, because their files have changed since they succeeded.
+    /// This many inputs of the list are outdated, because their files or their groups have changed since a success.
     ChangesFound(u64),
     /// A call with a list has stopped before anything ran, because the job's earlier work is outdated.
     CallRefused,

@@ -60,6 +60,8 @@ enum Standing {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Removed {
     pub count: u64,
+    /// In a job with groups of arguments, the number of single inputs that got no task, because they are done or outdated.
+    pub members: u64,
     /// The positions (numbers in this job) of the removed inputs that only another job with the same command line had
     /// done.
     pub inherited: Vec<u64>,
@@ -189,12 +191,17 @@ impl Matcher {
         self.inputs
     }
 
-    /// Returns the position for a group of the `inputs` that other jobs have done.
-    pub fn inherit_group(&mut self, inputs: &[Digest]) -> u64 {
-        let position = self.add_group(inputs.as_flattened());
+    /// Returns the position for a new group of arguments with this `body`, which counts as done.
+    pub fn inherit_group(&mut self, body: &[u8]) -> u64 {
+        let position = self.add_group(body);
         self.removed.count += 1;
         self.removed.inherited.push(position);
         position
+    }
+
+    /// Notes that `count` single inputs get no task, because they are done or outdated.
+    pub fn leave_out_members(&mut self, count: usize) {
+        self.removed.members += count as u64;
     }
 
     /// Reports an input that the job already had to `observe`. Returns its `record`, unless the input has succeeded and

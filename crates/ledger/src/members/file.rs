@@ -22,7 +22,7 @@ pub struct Member {
 
 impl Member {
     /// The group of an input that has left its group, because it was sent in another one or must run again.
-    pub(super) const REVOKED: u32 = 0;
+    pub(crate) const REVOKED: u32 = 0;
 
     fn decode(entry: &[u8; ENTRY_SIZE]) -> Self {
         let [digest @ .., a, b, c, d] = *entry;

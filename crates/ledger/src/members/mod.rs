@@ -33,6 +33,8 @@ pub struct Seat {
     pub is_first: bool,
     pub is_last: bool,
     pub has_failed: bool,
+    /// Whether the job's latest list has omitted the group. The input may have succeeded in another group since.
+    is_unlisted: bool,
 }
 
 /// The claims to earlier outcomes. If the list repeats an input, each occurrence needs a claim of its own.
@@ -40,7 +42,7 @@ pub struct Seat {
 pub struct Memberships {
     /// The claims, sorted by digest. Among equal digests, successes come first.
     offers: Vec<Offer>,
-    /// The index in `offers` for each entry of the job's file.
+    /// The index in `offers` for each entry of the job's file that may be claimed in its order.
     by_entry: Vec<Option<u32>>,
     /// The entry after the one that was claimed last.
     next_entry: usize,
@@ -89,6 +91,7 @@ impl MembershipsBuilder {
                 is_first: index == first,
                 is_last: index == last,
                 has_failed: ledger.has_failed(group.into()),
+                is_unlisted: ledger.is_unlisted(group.into()),
             };
             if ledger.has_succeeded(group.into()) {
                 Claim::Done(seat)
@@ -138,7 +141,7 @@ impl MembershipsBuilder {
 
         memberships.by_entry = vec![None; self.own_entries];
         for (index, offer) in (0..).zip(&memberships.offers) {
-            if let Some(seat) = offer.claim.seat() {
+            if let Some(seat) = offer.claim.seat().filter(|seat| !seat.is_unlisted) {
                 memberships.by_entry[seat.entry as usize] = Some(index);
             }
         }

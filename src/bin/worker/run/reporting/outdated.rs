@@ -6,14 +6,18 @@ use wq_base::escape;
 use wq_base::outdated::Cause;
 use wq_base::output::Report;
 
-/// The number of inputs for each cause, and the first file that shows the cause.
+/// The number of inputs for each cause, and the first file or input that shows the cause.
 #[derive(Clone, Default)]
 pub struct Outdated(BTreeMap<Cause, (u64, String)>);
 
 impl Outdated {
     pub fn add(&mut self, cause: Cause, file: &Path) {
-        let example = || (0, escape(file.as_os_str().as_encoded_bytes()));
-        self.0.entry(cause).or_insert_with(example).0 += 1;
+        self.add_inputs(cause, 1, file.as_os_str().as_encoded_bytes());
+    }
+
+    pub fn add_inputs(&mut self, cause: Cause, count: u64, example: &[u8]) {
+        let first = || (0, escape(example));
+        self.0.entry(cause).or_insert_with(first).0 += count;
     }
 
     /// Adds `others`, which must have other causes.

@@ -166,27 +166,13 @@ impl Feed {
             if !is_ready(&mut self.list)? {
                 return Ok(false);
             }
-            let Some(mut records) = self.read(report)? else {
+            let Some(records) = self.read(report)? else {
+                if self.selector.is_holding() {
+                    self.select_ahead(VecDeque::new(), Lookahead::Ended, ledger, report)?;
+                }
                 return Ok(true);
             };
-
-            let count = self
-                .selector
-                .select(&mut records, Lookahead::Allowed, report)?;
-            // An input that was skipped as too large counts as work, so that the code that sends the list runs and
-            // reports it. So does a list that is too long for a job to remember.
-            let has_work = records
-                .iter()
-                .any(|record| self.selector.must_run(record, ledger))
-                || self.selector.is_holding()
-                || self.list.has_skipped_record()
-                || self.inputs() > MAX_DIGESTS;
-            if has_work {
-                self.content = Content::Work;
-            } else if count > 0 && self.content == Content::Empty {
-                self.content = Content::Done;
-            }
-            self.ahead.extend(records);
+            self.select_ahead(records, Lookahead::Allowed, ledger, report)?;
 
             if self.content == Content::Done
                 && note_due.take_if(|due| *due < Instant::now()).is_some()
@@ -195,6 +181,34 @@ impl Feed {
             }
         }
         Ok(false)
+    }
+
+    /// Selects among `records` those to send later, and notes what they show about the list.
+    fn select_ahead(
+        &mut self,
+        mut records: VecDeque<ListRecord>,
+        lookahead: Lookahead,
+        ledger: &Ledger,
+        report: &Report,
+    ) -> Result<(), Fault> {
+        let count = self.selector.select(&mut records, lookahead, report)?;
+
+        // An input that was skipped as too large counts as work, so that the code that sends the list runs and
+        // reports it. So does a list that is too long for a job to remember.
+        let has_work = records
+            .iter()
+            .any(|record| self.selector.must_run(record, ledger))
+            || self.selector.is_holding_work()
+            || self.list.has_skipped_record()
+            || self.inputs() > MAX_DIGESTS;
+        if has_work {
+            self.content = Content::Work;
+        } else if count > 0 && self.content == Content::Empty {
+            self.content = Content::Done;
+        }
+
+        self.ahead.extend(records);
+        Ok(())
     }
 
     /// For a dry run, passes each input that has not succeeded to `show`, with the reason if it needs no task.

@@ -87,6 +87,11 @@ impl Selector {
         self.awaits_outputs() || self.grouper.as_ref().is_some_and(Grouper::is_holding)
     }
 
+    /// Like [`Self::is_holding`], but ignores an incomplete group that may turn out to be done.
+    pub fn is_holding_work(&self) -> bool {
+        self.awaits_outputs() || self.grouper.as_ref().is_some_and(Grouper::is_holding_work)
+    }
+
     /// Whether no record may be sent until more outputs are known.
     pub fn awaits_outputs(&self) -> bool {
         !self.held.is_empty()

@@ -198,6 +198,11 @@ fn record_end(job: &mut Job, count: u64, sink: &LedgerSink, report: &Report) -> 
     if job.record.queues.later_lists > 0 {
         sink.sync_list()?;
     }
+
+    // An outdated group has no task, so after a kill only the record can tell `--resume` of it.
+    if let Some(outdated) = sink.changed_inputs() {
+        job.record.apply(Transition::ChangesFound(outdated));
+    }
     // The error is ignored, because the end of the run saves the record again and reports any error then.
     let _ = job.advance(Transition::ListSent(count));
 

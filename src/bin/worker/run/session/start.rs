@@ -117,6 +117,7 @@ pub fn prepare(request: &RunRequest, plan: &Plan, report: &Report) -> Result<Rec
         is_anonymous: request.name.is_none(),
         source: Some(Source::new(&request.given, &request.words, &directory)),
         needs: Needs::of(&plan.work),
+        keeps_groups_whole: plan.args.worker.command.takes_groups(),
         ..Record::default()
     };
     record.set_work(plan.work.clone());

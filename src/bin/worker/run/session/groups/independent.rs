@@ -1,4 +1,4 @@
-//! Forms groups of independent inputs: each input that has succeeded is left out.
+//! Forms the groups of `-X`. Their inputs are independent, so each input that has succeeded is left out.
 
 use super::numbering::Numbering;
 use super::packer::{Group, Limits, Packer, size_in_command};
@@ -17,8 +17,6 @@ pub struct IndependentInputs {
     pub memberships: Memberships,
     /// The positions of the groups that have succeeded, and that the list has had an input of.
     skipped: HashSet<u32>,
-    /// How many inputs the list has had, including those that are done.
-    listed: u64,
 }
 
 impl IndependentInputs {
@@ -29,12 +27,7 @@ impl IndependentInputs {
             claims: VecDeque::new(),
             memberships: Memberships::default(),
             skipped: HashSet::new(),
-            listed: 0,
         }
-    }
-
-    fn fills_commands(&self) -> bool {
-        self.packer.limits().slots.is_some()
     }
 
     pub fn is_holding(&self) -> bool {
@@ -62,27 +55,15 @@ impl IndependentInputs {
                 Claim::Inherited if stays_done => inherited.push(digest),
                 _ => self.add(record.body, claim, numbering),
             }
-
-            // Whatever is skipped, `-n 2 cp` must never get the inputs of two different pairs.
-            self.listed += 1;
-            let size = self.packer.limits().inputs.get();
-            if !self.fills_commands() && self.listed.is_multiple_of(size.into()) {
-                self.flush(Packer::close, numbering);
-            }
+            numbering.matcher.leave_out_members(stays_done.into());
         }
 
-        // `-n` waits for its inputs however slow a pipe is, because a command such as `mv` may need them all.
-        let has_waited_enough = match lookahead {
-            Lookahead::Allowed => false,
-            Lookahead::Overdue => self.fills_commands(),
-            Lookahead::Ended => true,
-        };
-        if has_waited_enough {
+        if lookahead != Lookahead::Allowed {
             self.flush(Packer::spread, numbering);
         }
 
         if !inherited.is_empty() {
-            numbering.inherit(&inherited);
+            numbering.inherit(inherited.as_flattened(), &inherited);
         }
     }
 
@@ -98,11 +79,11 @@ impl IndependentInputs {
         }
     }
 
-    /// Adds an input that must run. Under `-X`, a group without an outcome is formed again if the list allows, because an added
+    /// Adds an input that must run. A group without an outcome is formed again if the list allows, because an added
     /// worker may have run it. The inputs of a failed group are spread anew.
     fn add(&mut self, body: Vec<u8>, claim: Claim, numbering: &mut Numbering) {
         let seat_to_keep = match claim {
-            Claim::Unfinished(seat) if self.fills_commands() && !seat.has_failed => Some(seat),
+            Claim::Unfinished(seat) if !seat.has_failed => Some(seat),
             _ => None,
         };
         if seat_to_keep.is_some_and(|seat| seat.is_first) {

@@ -1,9 +1,11 @@
-//! Joins the inputs that must run into groups of arguments (`-n`, `-X`), which become the job's tasks. `independent` chooses
-//! those inputs, the `packer` decides on the sizes of the groups, and `numbering` gives them their positions.
+//! Joins the inputs that must run into groups of arguments, which become the job's tasks. The groups of `-n` are `whole`, and
+//! those of `-X` have `independent` inputs. The `packer` knows what fits into a command, and `numbering` gives each group its
+//! position.
 
 mod independent;
 mod numbering;
 mod packer;
+mod whole;
 
 use super::review::Review;
 use crate::run::line::plan::Plan;
@@ -13,18 +15,26 @@ use packer::Limits;
 use std::collections::VecDeque;
 use std::mem;
 use std::num::NonZeroU32;
+use whole::WholeGroups;
 use wq_base::Fault;
+use wq_job::progress::other_jobs::{earlier_groups, memberships};
 use wq_job::store::Job;
+use wq_ledger::Ledger;
 use wq_ledger::matching::Matcher;
-use wq_ledger::members::{MemberFile, Memberships};
+use wq_ledger::members::MemberFile;
 use wq_sender::{ListRecord, Lookahead};
 
 pub struct Grouper {
-    inputs: IndependentInputs,
+    rule: Rule,
     max_inputs: NonZeroU32,
     unsaved: Unsaved,
     /// The job's file of members, once `save` has opened it.
     file: Option<MemberFile>,
+}
+
+enum Rule {
+    Whole(Box<WholeGroups>),
+    Independent(Box<IndependentInputs>),
 }
 
 impl Grouper {
@@ -37,18 +47,35 @@ impl Grouper {
 
         let arguments = command.display()?.arguments;
         let limits = Limits::of(plan)?;
+        let rule = if command.fills_commands() {
+            Rule::Independent(IndependentInputs::new(arguments, limits).into())
+        } else {
+            Rule::Whole(WholeGroups::new(arguments, limits, command.changed).into())
+        };
+
         Ok(Some(Self {
-            inputs: IndependentInputs::new(arguments, limits),
+            rule,
             max_inputs: limits.inputs,
             unsaved: Unsaved::default(),
             file: None,
         }))
     }
 
-    /// Makes the grouper leave out the inputs that have succeeded according to `memberships`.
-    pub fn resume(&mut self, mut memberships: Memberships) {
-        self.unsaved.revoked = memberships.take_overruled();
-        self.inputs.memberships = memberships;
+    /// Makes the grouper leave out what has succeeded in `jobs`, which must be sorted latest first. `ledger` has the outcomes of
+    /// the `continued` one.
+    pub fn resume(&mut self, jobs: &[&Job], continued: &Job, ledger: &Ledger) -> Result<(), Fault> {
+        match &mut self.rule {
+            Rule::Whole(groups) => {
+                let mut earlier = earlier_groups(jobs, continued, ledger)?;
+                self.unsaved.revoked = earlier.take_overruled();
+                groups.resume(earlier, ledger.order());
+            }
+            Rule::Independent(inputs) => {
+                inputs.memberships = memberships(jobs, continued, ledger)?;
+                self.unsaved.revoked = inputs.memberships.take_overruled();
+            }
+        }
+        Ok(())
     }
 
     pub fn max_inputs(&self) -> NonZeroU32 {
@@ -56,7 +83,18 @@ impl Grouper {
     }
 
     pub fn is_holding(&self) -> bool {
-        self.inputs.is_holding()
+        match &self.rule {
+            Rule::Whole(groups) => groups.is_holding(),
+            Rule::Independent(inputs) => inputs.is_holding(),
+        }
+    }
+
+    /// Whether the grouper holds inputs that are known to have no success of their own.
+    pub fn is_holding_work(&self) -> bool {
+        match &self.rule {
+            Rule::Whole(groups) => groups.has_waiting_groups(),
+            Rule::Independent(inputs) => inputs.is_holding(),
+        }
     }
 
     /// Replaces the single inputs in `records` with the numbered groups that are complete, or that have output left to print.
@@ -73,9 +111,11 @@ impl Grouper {
             records: VecDeque::new(),
         };
 
-        let inputs = mem::take(records);
-        self.inputs
-            .regroup(inputs, lookahead, &mut numbering, review);
+        let listed = mem::take(records);
+        match &mut self.rule {
+            Rule::Whole(groups) => groups.regroup(listed, lookahead, &mut numbering, review),
+            Rule::Independent(inputs) => inputs.regroup(listed, lookahead, &mut numbering, review),
+        }
         *records = numbering.records;
     }
 

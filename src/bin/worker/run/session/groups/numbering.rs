@@ -1,6 +1,5 @@
 //! Gives groups their positions in the job, and notes what the job's file of members must learn of that.
 
-use super::packer::Group;
 use std::collections::VecDeque;
 use wq_base::group::join_group;
 use wq_ledger::matching::{Digest, Matcher, digest_of};
@@ -24,7 +23,7 @@ pub struct Numbering<'a> {
 
 impl Numbering<'_> {
     /// Lists a `group` that is new to the job.
-    pub fn add(&mut self, group: &Group) {
+    pub fn add(&mut self, group: &[Vec<u8>]) {
         let body = join_group(group);
         let position = self.matcher.add_group(&body);
         self.records.push_back(ListRecord::new(position, body, b""));
@@ -32,7 +31,7 @@ impl Numbering<'_> {
     }
 
     /// Lists the job's unfinished `group`, which keeps its `position`.
-    pub fn repeat(&mut self, position: u32, group: &Group) {
+    pub fn repeat(&mut self, position: u32, group: &[Vec<u8>]) {
         let record = ListRecord::new(position.into(), join_group(group), b"");
         self.records.extend(self.matcher.repeat_group(record));
     }
@@ -43,9 +42,9 @@ impl Numbering<'_> {
         self.matcher.repeat_group(record)
     }
 
-    /// Records a new group of `inputs` that counts as done without running.
-    pub fn inherit(&mut self, inputs: &[Digest]) {
-        let position = self.matcher.inherit_group(inputs);
+    /// Records a new group of `inputs` that counts as done without running. Later calls know the group by its `body`.
+    pub fn inherit(&mut self, body: &[u8], inputs: &[Digest]) {
+        let position = self.matcher.inherit_group(body);
         self.add_members(inputs.iter().copied(), position);
     }
 

@@ -18,8 +18,8 @@ pub struct Limits {
     pub inputs: NonZeroU32,
     /// The room for the inputs of one command. An input that needs more is a group of its own.
     pub bytes: usize,
-    /// With `-X`, the number of slots over which the end of the list is spread.
-    pub slots: Option<usize>,
+    /// The number of slots over which the end of the list is spread.
+    pub slots: usize,
 }
 
 /// Holds inputs back until it is clear which group they belong to.
@@ -38,19 +38,27 @@ impl Limits {
         let fixed: usize = words.map(|word| word.len() + ARGUMENT_OVERHEAD).sum();
 
         let slots = if command.fills_commands() {
-            Some(
-                args.worker
-                    .total_slots(plan.work.has(Name::Concurrency))?
-                    .max(1),
-            )
+            args.worker.total_slots(plan.work.has(Name::Concurrency))?
         } else {
-            None
+            1
         };
         Ok(Self {
             inputs: args.list.group.unwrap_or(NonZeroU32::MAX),
             bytes: room_for_arguments().saturating_sub(fixed + RESERVE),
-            slots,
+            slots: slots.max(1),
         })
+    }
+
+    /// Returns how many of the inputs with these `sizes` fit into one command. The first input always does.
+    pub fn count_fitting(&self, sizes: impl Iterator<Item = usize>) -> usize {
+        let totals = sizes.scan(0_usize, |total, size| {
+            *total = total.saturating_add(size);
+            Some(*total)
+        });
+        totals
+            .take_while(|total| *total <= self.bytes)
+            .count()
+            .max(1)
     }
 }
 
@@ -76,10 +84,6 @@ impl Packer {
         }
     }
 
-    pub fn limits(&self) -> Limits {
-        self.limits
-    }
-
     pub fn is_empty(&self) -> bool {
         self.pending.is_empty()
     }
@@ -91,7 +95,7 @@ impl Packer {
         self.pending.push_back((body, size));
         self.pending_bytes += size;
 
-        let slots = self.limits.slots.unwrap_or(1);
+        let slots = self.limits.slots;
         let mut groups = Vec::new();
         while self.pending.len() / slots >= self.max_inputs()
             || self.pending_bytes > self.limits.bytes * slots
@@ -101,9 +105,9 @@ impl Packer {
         groups
     }
 
-    /// Returns all inputs, under `-X` in a group for each slot.
+    /// Returns all inputs, in a group for each slot.
     pub fn spread(&mut self) -> Vec<Group> {
-        self.drain(self.limits.slots.unwrap_or(1))
+        self.drain(self.limits.slots)
     }
 
     /// Returns all inputs in as few groups as possible.
@@ -122,19 +126,11 @@ impl Packer {
 
     /// Takes a group of at least one input, and of up to `wanted` inputs if they fit.
     fn take(&mut self, wanted: usize) -> Group {
-        let mut group = Vec::new();
-        let mut bytes = 0;
-        while group.len() < wanted.min(self.max_inputs()) {
-            let fits =
-                |(_, size): &mut (_, usize)| bytes == 0 || bytes + *size <= self.limits.bytes;
-            let Some((body, size)) = self.pending.pop_front_if(fits) else {
-                break;
-            };
-            group.push(body);
-            bytes += size;
-        }
+        let candidates = self.pending.iter().take(wanted.min(self.max_inputs()));
+        let length = self.limits.count_fitting(candidates.map(|(_, size)| *size));
 
-        self.pending_bytes -= bytes;
+        let (group, sizes): (Group, Vec<usize>) = self.pending.drain(..length).unzip();
+        self.pending_bytes -= sizes.iter().sum::<usize>();
         group
     }
 
@@ -147,7 +143,7 @@ impl Packer {
 mod tests {
     use super::*;
 
-    fn lengths(inputs: u32, bytes: usize, slots: Option<usize>, sizes: &[usize]) -> Vec<usize> {
+    fn lengths(inputs: u32, bytes: usize, slots: usize, sizes: &[usize]) -> Vec<usize> {
         let inputs = NonZeroU32::new(inputs).unwrap_or(NonZeroU32::MAX);
         let mut packer = Packer::new(Limits {
             inputs,
@@ -165,17 +161,17 @@ mod tests {
 
     #[test]
     fn groups_are_full_unless_slots_would_stay_empty() {
-        assert_eq!(lengths(2, 100, None, &[1; 5]), [2, 2, 1]);
-        assert_eq!(lengths(9, 4, None, &[1; 10]), [4, 4, 2]);
-        assert_eq!(lengths(0, 100, Some(4), &[1; 5]), [2, 1, 1, 1]);
-        assert_eq!(lengths(0, 100, Some(4), &[1; 2]), [1, 1]);
-        assert_eq!(lengths(0, 10, Some(2), &[1; 36]), [10, 10, 8, 8]);
-        assert_eq!(lengths(3, 100, Some(2), &[1; 10]), [3, 3, 2, 2]);
+        assert_eq!(lengths(2, 100, 1, &[1; 5]), [2, 2, 1]);
+        assert_eq!(lengths(9, 4, 1, &[1; 10]), [4, 4, 2]);
+        assert_eq!(lengths(0, 100, 4, &[1; 5]), [2, 1, 1, 1]);
+        assert_eq!(lengths(0, 100, 4, &[1; 2]), [1, 1]);
+        assert_eq!(lengths(0, 10, 2, &[1; 36]), [10, 10, 8, 8]);
+        assert_eq!(lengths(3, 100, 2, &[1; 10]), [3, 3, 2, 2]);
     }
 
     #[test]
     fn an_input_that_fits_no_command_goes_alone() {
-        assert_eq!(lengths(9, 10, None, &[1, 1, 99, 1]), [2, 1, 1]);
-        assert_eq!(lengths(0, 0, Some(2), &[1; 3]), [1, 1, 1]);
+        assert_eq!(lengths(9, 10, 1, &[1, 1, 99, 1]), [2, 1, 1]);
+        assert_eq!(lengths(0, 0, 2, &[1; 3]), [1, 1, 1]);
     }
 }

@@ -18,7 +18,6 @@ use wq_admin as admin;
 use wq_base::output::{Report, Verbosity};
 use wq_base::{ExitCode, Fault, interrupt_handle, private_broker};
 use wq_job::broker::with_connection;
-use wq_job::progress::other_jobs::memberships;
 use wq_job::record::End;
 use wq_job::store::{Job, Lock};
 use wq_job::{destination, power_cut};
@@ -62,7 +61,7 @@ impl Call<'_> {
             grouper: Grouper::of(&self.plan)?,
         };
         match &mut memory.grouper {
-            Some(grouper) => grouper.resume(memberships(&earlier.credited, &job, &ledger)?),
+            Some(grouper) => grouper.resume(&earlier.credited, &job, &ledger)?,
             None => memory.matcher.inherit(earlier.verdicts.inherited),
         }
         let review = Review::since(

@@ -22,8 +22,10 @@ pub struct Changes {
     changed_before_run: HashMap<NameHash, bool>,
     /// For each file that is named in a column, the digest of the first input that names it.
     first_users: HashMap<NameHash, u64>,
-    /// The changed files of each outdated input.
-    changed: Vec<Vec<PathBuf>>,
+    /// For each outdated input or group, its number of inputs and its changed files.
+    changed: Vec<(u64, Vec<PathBuf>)>,
+    /// The inputs that are outdated because their groups have changed.
+    pub regrouped: Outdated,
     /// The first output of a skipped input that is gone.
     pub gone_output: Option<PathBuf>,
 }
@@ -39,6 +41,7 @@ impl Changes {
             changed_before_run: HashMap::new(),
             first_users: HashMap::new(),
             changed: Vec::new(),
+            regrouped: Outdated::default(),
             gone_output: None,
         }
     }
@@ -59,13 +62,16 @@ impl Changes {
         }
     }
 
-    /// Checks the files of the input `body`, which has succeeded, and returns whether it stays done.
-    pub fn check_done(&mut self, body: &[u8]) -> Success {
-        if self.gone_output.is_none() {
-            self.gone_output = self.files.gone_output(body);
+    /// Checks the files of `inputs`, which have succeeded, and returns whether they stay done. A change concerns all of them.
+    pub fn check_done(&mut self, inputs: &[&[u8]]) -> Success {
+        let mut changed = Vec::new();
+        for body in inputs {
+            if self.gone_output.is_none() {
+                self.gone_output = self.files.gone_output(body);
+            }
+            changed.extend(self.unshared_files(body));
         }
 
-        let mut changed = self.unshared_files(body);
         changed.retain(|(name, state)| self.has_changed(NameHash::of(name), state));
         if changed.is_empty() {
             return Success::Stands;
@@ -73,9 +79,10 @@ impl Changes {
 
         match self.resolution {
             Resolution::Run => return Success::Revoked,
-            Resolution::Undecided => self
-                .changed
-                .push(changed.into_iter().map(|(name, _)| name).collect()),
+            Resolution::Undecided => {
+                let names = changed.into_iter().map(|(name, _)| name);
+                self.changed.push((inputs.len() as u64, names.collect()));
+            }
             Resolution::Accept => {
                 for (name, state) in changed {
                     self.fingerprints
@@ -162,10 +169,10 @@ impl Changes {
 
     /// Returns the outdated inputs that have been found so far.
     pub fn outdated(&self) -> Outdated {
-        let mut outdated = Outdated::default();
-        for files in &self.changed {
+        let mut outdated = self.regrouped.clone();
+        for (count, files) in &self.changed {
             if let Some(file) = files.iter().find(|file| !self.is_shared(file)) {
-                outdated.add(Cause::File, file);
+                outdated.add_inputs(Cause::File, *count, file.as_os_str().as_bytes());
             }
         }
         outdated

@@ -54,9 +54,25 @@ impl Review {
         changes.find_shared(records.iter());
 
         move |record, found| match found {
-            Match::Done | Match::Inherited => changes.check_done(&record.body),
+            Match::Done | Match::Inherited => changes.check_done(&[&record.body]),
             Match::New | Match::Unfinished => Success::Stands,
         }
+    }
+
+    /// Notes which files the inputs in `records` share. Call this before [`Self::check_group`].
+    pub fn find_shared(&self, records: &VecDeque<ListRecord>) {
+        self.changes().find_shared(records.iter());
+    }
+
+    /// Returns whether the `inputs` of a group stay done, all of them or none.
+    pub fn check_group(&self, inputs: &[&[u8]]) -> Success {
+        self.changes().check_done(inputs)
+    }
+
+    /// Counts a changed group of `count` inputs as outdated. `example` is one of its inputs.
+    pub fn add_outdated(&self, cause: Cause, count: usize, example: &[u8]) {
+        let outdated = &mut self.changes().regrouped;
+        outdated.add_inputs(cause, count as u64, example);
     }
 
     /// Stores with `job` what the review has found, and what it finds from now on. Call this before any input runs.

@@ -195,7 +195,7 @@ impl LedgerSink {
         state.update(|state| state.settle_skipped(skipped, self.settings.wants_attempts));
     }
 
-    /// Returns how many inputs of this run's list are outdated because their files have changed, if the run has a list.
+    /// Returns how many inputs of this run's list are outdated because their files or groups have changed, if the run has a list.
     pub fn changed_inputs(&self) -> Option<u64> {
         let review = self.review.get().filter(|_| self.has_later_list)?;
         Some(review.outdated().count())
