@@ -56,6 +56,8 @@ pub enum Name {
     Resume,
     Retries,
     Return,
+    /// The long name of `-X`, which implies `--xargs`.
+    Spread,
     Sshlogin,
     Sshloginfile,
     Stdin,

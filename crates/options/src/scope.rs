@@ -27,7 +27,7 @@ const SCOPES: [(Scope, &str); 9] = [
          internal-hosted ok-exit fatal-exit timeout kill-after on-failure retries backoff backoff-max \
          circuit-breaker max-redeliveries",
     ),
-    (Scope::Run, "tag tagstring line-buffer halt"),
+    (Scope::Run, "tag tagstring line-buffer halt spread"),
     (Scope::Credentials, "password-file cacert cert key"),
     (
         Scope::Call,
@@ -51,7 +51,7 @@ pub enum Scope {
     Hosts,
     /// Options for how the tasks are run, apart from the choice of hosts.
     Tasks,
-    /// Options for what `worker run` itself does with the tasks' outputs and outcomes.
+    /// Options for what `worker run` itself does: how it sizes groups, and what happens to outputs and outcomes.
     Run,
     /// Options that name a password, certificate or key file for connecting to the broker.
     Credentials,

@@ -54,6 +54,22 @@ c
 }
 
 #[test]
+fn a_short_list_is_spread_only_on_request() {
+    check(
+        r"
+$ for options in -X '-X -S 2/:' '--xargs -j 2' '-X -n 3' '-X -j 2'; do run $options echo ::: a b c d; done
+a b c d
+a b c d
+a b c d
+a b c
+d
+a b
+c d
+",
+    );
+}
+
+#[test]
 fn a_filled_command_starts_while_a_pipe_is_still_open() {
     let line =
         "{ echo a; until [ -e a ]; do sleep 0.1; done; echo b; } | worker run -X touch; ls b";

@@ -4,7 +4,6 @@
 //! to the hosts.
 
 use super::WorkerArgs;
-use std::num::NonZeroU16;
 use work_queue::cli::Common;
 use wq_amqp::connector::RetryFor;
 use wq_base::Fault;
@@ -69,14 +68,9 @@ impl WorkerArgs {
         Ok(())
     }
 
-    /// Returns the slots of all hosts together. Without `-j`, each host is taken to have as many CPUs as this machine.
-    pub fn total_slots(&self, has_concurrency: bool) -> Result<usize, Fault> {
-        let concurrency = if has_concurrency {
-            self.work.concurrency.get()
-        } else {
-            concurrency(ALL_CPUS).map_or(1, NonZeroU16::get)
-        };
-
+    /// Returns the slots of all hosts together, for a job with `-j`.
+    pub fn total_slots(&self) -> Result<usize, Fault> {
+        let concurrency = self.work.concurrency.get();
         if !self.remote.has_hosts() {
             return Ok(concurrency.into());
         }

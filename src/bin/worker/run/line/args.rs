@@ -200,6 +200,8 @@ fn adapted(arg: Arg) -> Arg {
     match arg.get_long() {
         // Ignore the default queue name and its environment variable, because each job gets a queue of its own.
         Some("queue") => arg.default_value(None).env(None),
+        // As in GNU parallel, `-X` may spread a list, and `--xargs` does not.
+        Some("xargs") => arg.short(None),
         _ => arg,
     }
 }

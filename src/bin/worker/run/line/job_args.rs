@@ -23,6 +23,8 @@ const NO_PROGRAM_CODES: [u8; 2] = [126, 127];
 #[command(name = "worker", no_binary_name = true)]
 // A job always has a list, even if no option names it.
 #[command(mut_arg("group", |arg| arg.requires(Reset).conflicts_with(Reset)), mut_arg("keep_empty", |arg| arg.requires(Reset)))]
+// `-X` belongs to the run.
+#[command(mut_arg("xargs", |arg| arg.short(None)))]
 pub struct JobArgs {
     #[command(flatten)]
     pub list: ListArgs,

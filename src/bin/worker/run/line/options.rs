@@ -39,6 +39,10 @@ pub struct RunOptions {
     /// rest of a long list, so --resume then needs the list again. With --halt, the default of --retries is 0.
     #[arg(long, alias = "halt-on-error", value_name = "WHEN")]
     halt: Option<Halt>,
+
+    /// Like --xargs, but with -j, spread a short list over the slots
+    #[arg(short = 'X', long)]
+    pub spread: bool,
 }
 
 impl RunOptions {

@@ -64,12 +64,17 @@ fn group_size(text: &str) -> Result<NonZeroU32, String> {
 
 /// Rewrites the option values that only [`extended`] accepts, and removes the options that change nothing.
 pub fn normalized(mut options: Vec<GivenOption>) -> Vec<GivenOption> {
+    if Name::Spread.is_in(&options) && !Name::Xargs.is_in(&options) {
+        options.push(Name::Xargs.flag());
+    }
+
     let has_stdin = Name::Stdin.is_in(&options);
     let has_colsep = Name::Colsep.is_in(&options);
     let has_single_inputs =
         Name::Group.value(&options).is_some_and(|size| size == "1") && !has_stdin;
     options.retain(|option| {
-        let is_single = has_single_inputs && is_one_of(option, &[Name::Group, Name::Xargs]);
+        let is_single =
+            has_single_inputs && is_one_of(option, &[Name::Group, Name::Xargs, Name::Spread]);
         let is_default = Name::Replace.matches(option) && option.value() == "{}" && has_colsep;
         !is_single && !is_default
     });

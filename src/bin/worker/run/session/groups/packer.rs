@@ -37,8 +37,9 @@ impl Limits {
         let words = command.words().iter();
         let fixed: usize = words.map(|word| word.len() + ARGUMENT_OVERHEAD).sum();
 
-        let slots = if command.fills_commands() {
-            args.worker.total_slots(plan.work.has(Name::Concurrency))?
+        // A command such as `tar cf all.tar` needs a short list in one piece, so only the user can ask for several.
+        let slots = if args.run.spread && plan.work.has(Name::Concurrency) {
+            args.worker.total_slots()?
         } else {
             1
         };
