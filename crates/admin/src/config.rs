@@ -32,6 +32,8 @@ pub struct Config {
     pub lists: Option<Batches>,
     /// For a job: whether its commands run on the hosts of `-S`.
     pub has_hosts: bool,
+    /// For a job: whether its tasks are groups of inputs.
+    pub has_groups: bool,
     /// A function that deletes an unresponsive stream, which AMQP cannot do. It is available only
     /// for the private broker that `worker run` starts itself.
     pub delete_stream: Option<fn(&str, &Report) -> anyhow::Result<()>>,
@@ -59,6 +61,7 @@ impl Config {
             instead_of_log: None,
             lists: None,
             has_hosts: false,
+            has_groups: false,
             delete_stream: None,
         })
     }

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use wq_admin as admin;
 use wq_amqp::Connection;
 use wq_amqp::connector::Connector;
+use wq_base::group::task_noun;
 use wq_base::output::Report;
 use wq_base::{Fault, Kind, counted};
 use wq_observer::observe::Leftovers;
@@ -25,6 +26,7 @@ pub fn add_job_details(config: &mut admin::Config, job: &Job) {
     config.instead_of_log = Some(instead_of_log(job));
     config.lists = job.record.several_lists();
     config.has_hosts = job.record.work().has_hosts();
+    config.has_groups = job.record.has_groups();
 }
 
 /// Prints the failures of `job` grouped by cause, as the summary of its run has done.
@@ -163,7 +165,7 @@ pub(super) fn note_retries(
     let lists = job.record.several_lists();
     if let count @ 1.. = admin::awaiting_retry(&config, lists).min(figures.left) {
         let hint = broker.job_hint("history list --failed", &job.name);
-        admin::note_awaiting_retry(count, "input", &hint, report);
+        admin::note_awaiting_retry(count, task_noun(job.record.has_groups()), &hint, report);
     }
 }
 

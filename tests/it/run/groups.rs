@@ -195,6 +195,39 @@ b
 }
 
 #[test]
+fn the_summary_and_the_list_of_jobs_count_inputs() {
+    check(
+        r#"
+$ all() { worker run --resume -n 3 ./job ::: a 'b c' d e f g h i "$@" 2>&1 > /dev/null | sed -n '/^job/,$p' | head -n 4; }
+$ counts() { worker jobs --job last 2> /dev/null | awk 'NR == 2 { print $3, $4, $5, $6 }'; }
+$ touch bad/a bad/h; all
+job job-…: 3 done, 5 failed, after …
+5 inputs in 2 groups: exit code 1
+    …
+    …
+$ rm bad/h; all j k; counts
+job job-…: 4 done, 3 done earlier, 3 failed, after …
+3 inputs in 1 group: exit code 1
+    a 'b c' d
+…
+failed 7 0 3
+$ worker status --job last 2>&1 | grep -c -e '1 failed group' -e "^    a 'b c' d"
+2
+$ rm bad/a; worker run --resume 2>&1 | tail -n 1; all j k; counts
+job job-…: 3 done, 7 done earlier, after …
+job job-…: 0 done, 10 done earlier, after …
+done 10 0 0
+$ seq 7 | worker run -n 3 -j 1 --halt soon,done=1 true 2>&1 | grep ^job
+job true-…: 3 done, 4 left, after …
+$ worker run -n 2 false ::: a b 2>&1 | head -n 1
+warning: group `a b` failed…
+$ seq 3 | worker run -n 2 --stdin cat 2>&1 > /dev/null
+job cat-…: 2 groups done, after …
+"#,
+    );
+}
+
+#[test]
 fn no_command_exceeds_a_low_limit_with_a_large_environment() {
     let user = User::new();
     let script = r#"

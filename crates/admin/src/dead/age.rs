@@ -24,6 +24,7 @@ pub(crate) fn describe_ages(config: &Config, count: u64, report: &Report) -> Opt
         instead_of_log: None,
         lists: None,
         has_hosts: false,
+        has_groups: false,
         delete_stream: None,
     };
 

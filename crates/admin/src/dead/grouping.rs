@@ -21,6 +21,8 @@ const MAX_EXAMPLES: usize = 3;
 /// A summary of the tasks that failed for the same cause. The texts are escaped for display.
 pub struct CauseSummary {
     pub count: u64,
+    /// The number of inputs in those tasks, if they are groups that could be counted.
+    pub inputs: Option<u64>,
     pub title: String,
     pub hosts: String,
     /// The bodies of the first few tasks with this cause.
@@ -88,6 +90,7 @@ pub(super) struct Group {
     words: Vec<Option<Box<str>>>,
     exit_code: Option<u8>,
     pub(super) count: u64,
+    inputs: Option<u64>,
     /// The number of tasks per host, sorted by host name. This is a vector because a map would take hundreds of bytes
     /// per group.
     hosts: Vec<(String, u64)>,
@@ -96,15 +99,16 @@ pub(super) struct Group {
 }
 
 impl Group {
-    pub(super) fn new(cause: Cause, host: Option<String>, body: &[u8]) -> Self {
+    pub(super) fn new(cause: Cause, host: Option<String>, example: String) -> Self {
         Self {
             pattern: cause.pattern().into(),
             words: cause.words(),
             cause,
             exit_code: None,
             count: 1,
+            inputs: None,
             hosts: host.map_or_else(Vec::new, |host| vec![(host, 1)]),
-            examples: vec![line(body)],
+            examples: vec![example],
         }
     }
 
@@ -112,14 +116,17 @@ impl Group {
         let host = task.properties.header(headers::HOST);
         Self {
             exit_code: exit_code(task),
-            examples: vec![task.line()],
-            ..Self::new(Cause::of(task), host, b"")
+            ..Self::new(Cause::of(task), host, task.line())
         }
     }
 
-    /// Like [`Self::of`], but names the host as the user has written it after `-S`.
-    pub(super) fn with_typed_host(task: &Task) -> Self {
-        let mut group = Self::of(task);
+    /// Like [`Self::of`], but names the host and the inputs as the user of `worker run` has written them.
+    pub(super) fn of_run(task: &Task) -> Self {
+        let mut group = Self {
+            inputs: task.is_group().then(|| task.items().len() as u64),
+            examples: vec![task.items_line()],
+            ..Self::of(task)
+        };
         if let Some(alias) = task.properties.header(headers::HOST_ALIAS) {
             group.hosts = vec![(alias, 1)];
         }
@@ -135,6 +142,7 @@ impl Group {
 
         CauseSummary {
             count: self.count,
+            inputs: self.inputs,
             title: line(self.title().as_bytes()),
             hosts,
             examples: self.examples,
@@ -156,6 +164,7 @@ impl Group {
 
     fn absorb(&mut self, other: &mut Self) {
         self.count += other.count;
+        self.inputs = self.inputs.zip(other.inputs).map(|(own, more)| own + more);
 
         let room = MAX_EXAMPLES - self.examples.len();
         self.examples.extend(other.examples.drain(..).take(room));

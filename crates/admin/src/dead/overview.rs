@@ -1,7 +1,9 @@
 //! Describes the causes of a job's failures in a few lines, which fit on a screen.
 
 use super::grouping::CauseSummary;
+use crate::config::Config;
 use wq_base::counted;
+use wq_base::group::task_noun;
 use wq_base::output::{Report, without_middle};
 
 /// The maximum number of causes that are listed.
@@ -14,10 +16,12 @@ const MAX_INPUTS: usize = 8;
 const INPUT_WIDTH: usize = 75;
 pub const ERROR_WIDTH: usize = 200;
 
-/// Returns the lines that describe the most frequent `causes`, each with what `describe` makes of its first inputs.
+/// Returns the lines that describe the most frequent `causes`, each with what `describe` makes of its first tasks.
+/// `noun` names a task.
 pub fn by_cause(
     causes: &[CauseSummary],
     has_hosts: bool,
+    noun: &str,
     describe: impl Fn(&str) -> Vec<String>,
 ) -> Vec<String> {
     let (shown, others) = causes.split_at(causes.len().min(MAX_CAUSES));
@@ -29,9 +33,16 @@ pub fn by_cause(
         } else {
             String::new()
         };
+        let tasks = match cause.inputs {
+            Some(inputs) => format!(
+                "{} in {}",
+                counted(inputs, "input"),
+                counted(cause.count, "group")
+            ),
+            None => counted(cause.count, noun),
+        };
         lines.push(format!(
-            "{}{hosts}: {}",
-            counted(cause.count, "input"),
+            "{tasks}{hosts}: {}",
             without_middle(&cause.title, ERROR_WIDTH)
         ));
 
@@ -55,8 +66,9 @@ pub fn input_lines(input: &str) -> Vec<String> {
 }
 
 /// Prints `causes`, and then `hint`, which is the command line that shows more.
-pub(super) fn print(causes: &[CauseSummary], has_hosts: bool, hint: &str, report: &Report) {
-    let mut lines = by_cause(causes, has_hosts, input_lines);
+pub(super) fn print(causes: &[CauseSummary], config: &Config, hint: &str, report: &Report) {
+    let noun = task_noun(config.has_groups);
+    let mut lines = by_cause(causes, config.has_hosts, noun, input_lines);
     lines.push(format!("details: {hint}"));
     report.summary(&lines);
 }

@@ -6,12 +6,13 @@ use super::grouping::{CauseSummary, Group, Grouping};
 use super::overview;
 use crate::config::Config;
 use crate::history_view::{awaiting_retry, latest_failures};
+use wq_base::group::{group_line, task_noun};
 use wq_base::output::Report;
 use wq_base::terms::TASK;
 use wq_base::{counted, terms};
 use wq_observer::observe::{Observer, Snapshot};
 use wq_queue::history::Outcome;
-use wq_queue::task::Batches;
+use wq_queue::task::{Batches, line};
 
 /// Returns why the tasks that wait for a retry have failed, the most frequent cause first. Returns `None` if the history
 /// cannot be read. With `lists`, only the tasks of the job's latest list count.
@@ -25,7 +26,7 @@ pub fn note_causes(config: &Config, count: u64, hint: &str, report: &Report) {
     let causes = recorded_causes(config, config.lists.clone(), Outcome::Dead).unwrap_or_default();
     let recorded: u64 = causes.iter().map(|cause| cause.count).sum();
 
-    let mut heading = format!("{} with no retries left", counted(count, "failed input"));
+    let mut heading = format!("{} with no retries left", count_failed(count, config));
     if recorded > count {
         heading = format!(
             "{heading}, and {} replayed or dropped since",
@@ -33,7 +34,11 @@ pub fn note_causes(config: &Config, count: u64, hint: &str, report: &Report) {
         );
     }
     report.note(&format!("{heading}:"));
-    overview::print(&causes, config.has_hosts, hint, report);
+    overview::print(&causes, config, hint, report);
+}
+
+fn count_failed(count: u64, config: &Config) -> String {
+    counted(count, &format!("failed {}", task_noun(config.has_groups)))
 }
 
 /// Groups the tasks whose latest attempt in the history has this `outcome`.
@@ -46,10 +51,16 @@ fn recorded_causes(
         let error = attempt.error.as_deref().unwrap_or_default();
         let stderr = attempt.stderr.as_deref().unwrap_or_default();
         let body = attempt.body.as_bytes();
+        let example = if config.has_groups {
+            group_line(body)
+        } else {
+            line(body)
+        };
+
         Group::new(
             Cause::new(error, stderr, body, &attempt.id),
             Some(header.alias.as_ref().unwrap_or(&header.host).clone()),
-            body,
+            example,
         )
     })?;
 
@@ -75,7 +86,7 @@ pub(super) fn note_totals(config: &Config, letters: u32, report: &Report) {
         report.note(&format!("{total} in queue `{}`", config.dead_letters));
     } else if letters > 0 || remaining.is_none() {
         // A total of 0 would seem to contradict the failures that follow it.
-        let total = counted(letters.into(), "failed input");
+        let total = count_failed(letters.into(), config);
         report.note(&format!(
             "{total} in job {} with no retries left",
             config.queue.name
@@ -151,8 +162,11 @@ pub fn note_retry_causes(config: &Config, hint: &str, report: &Report) -> bool {
     }
 
     let count = causes.iter().map(|cause| cause.count).sum();
-    report.note(&format!("{}:", describe_waiting(count, "input")));
-    overview::print(&causes, config.has_hosts, hint, report);
+    report.note(&format!(
+        "{}:",
+        describe_waiting(count, task_noun(config.has_groups))
+    ));
+    overview::print(&causes, config, hint, report);
     true
 }
 

@@ -48,12 +48,7 @@ pub(crate) fn summarize(
 
 /// Returns the causes of all dead letters, the most frequent first.
 pub fn causes(config: &Config, report: &mut Report) -> Result<Vec<CauseSummary>, Fault> {
-    let (groups, _) = read_groups(
-        config,
-        &Selection::default(),
-        Group::with_typed_host,
-        report,
-    )?;
+    let (groups, _) = read_groups(config, &Selection::default(), Group::of_run, report)?;
     Ok(groups.into_iter().map(Group::into_summary).collect())
 }
 

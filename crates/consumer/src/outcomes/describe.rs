@@ -82,7 +82,7 @@ pub(super) fn failure(job: &DeliveredTask, event: &TaskEvent, stderr: &[u8]) -> 
     };
 
     Some(Failure {
-        input: job.task.line(),
+        input: job.task.items_line(),
         error: line(error.as_bytes()),
         is_exit_1,
         has_stderr: !stderr.trim_ascii().is_empty(),

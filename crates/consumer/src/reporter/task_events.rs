@@ -5,6 +5,7 @@ use crate::core::{Ack, Disposition, TaskEvent};
 use anstyle::Style;
 use humantime::format_duration;
 use serde_json::json;
+use wq_base::group::task_noun;
 use wq_base::output::{Fields, insert_body, without_middle};
 use wq_base::{escape, milliseconds};
 use wq_queue::task::headers;
@@ -95,8 +96,9 @@ pub(super) fn failure(
         _ => return None,
     };
 
-    let input = without_middle(&job.task.line(), INPUT_WIDTH);
-    Some(format!("input `{input}` failed ({reason})"))
+    let input = without_middle(&job.task.items_line(), INPUT_WIDTH);
+    let noun = task_noun(job.task.is_group());
+    Some(format!("{noun} `{input}` failed ({reason})"))
 }
 
 /// Describes what happens to a failed task.

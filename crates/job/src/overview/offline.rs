@@ -1,12 +1,11 @@
 //! Lists the jobs from their files on disk alone, for when the user's private local broker cannot start.
 
-use super::rows::{Row, running_before_asking};
+use super::rows::Row;
 use super::table::{Extent, print};
 use crate::broker::store_of;
-use crate::progress::figures::{Figures, Progress};
+use crate::progress::figures::Progress;
 use crate::store::Job;
 use wq_base::output::Report;
-use wq_observer::observe::Leftovers;
 use wq_queue::queues::QueueName;
 
 /// Prints the table of jobs from the outcomes stored on disk, without a broker. Unreadable jobs are left out silently,
@@ -16,7 +15,7 @@ pub fn print_from_ledgers(only: Option<&QueueName>, url: Option<&str>, report: &
     let mut jobs = jobs.unwrap_or_default();
     jobs.retain(|job| only.is_none_or(|name| job.name == *name));
 
-    let rows: Vec<Row> = jobs.into_iter().rev().filter_map(row).collect();
+    let rows: Vec<Row> = jobs.iter().rev().filter_map(row).collect();
     let extent = if only.is_some() {
         Extent::Whole
     } else {
@@ -29,18 +28,13 @@ pub fn print_from_ledgers(only: Option<&QueueName>, url: Option<&str>, report: &
     }
 }
 
-fn row(job: Job) -> Option<Row> {
-    let totals = job.read_ledger().ok()?.totals();
+fn row(job: &Job) -> Option<Row> {
+    let ledger = job.read_ledger().ok()?;
     let progress = if job.is_running() {
         Progress::Running
     } else {
         Progress::Stopped
     };
 
-    Some(Row {
-        figures: Figures::new(&job.record, totals, Leftovers::default(), progress),
-        has_queue: false,
-        running: running_before_asking(progress, Leftovers::default()),
-        job,
-    })
+    Some(Row::from_ledger(job, &ledger, progress))
 }

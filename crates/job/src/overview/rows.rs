@@ -10,14 +10,37 @@ use wq_amqp::Connection;
 use wq_amqp::connector::Connector;
 use wq_base::Fault;
 use wq_base::output::Report;
+use wq_ledger::Ledger;
 use wq_observer::observe::{Count, Leftovers};
 
 pub(super) struct Row {
     pub job: Job,
     pub figures: Figures,
+    /// The figures to print, which count the inputs of groups.
+    pub shown: Figures,
     pub has_queue: bool,
     /// The number of running tasks. It is unknown until the job's workers, if it has any, were asked.
     pub running: Count,
+}
+
+impl Row {
+    /// Returns the row of a job whose queue is gone or cannot be counted.
+    pub(super) fn from_ledger(job: &Job, ledger: &Ledger, progress: Progress) -> Self {
+        let leftovers = Leftovers::default();
+        let figures = Figures::new(&job.record, ledger.totals(), leftovers, progress);
+        Self {
+            job: job.clone(),
+            figures,
+            shown: shown_figures(job, figures, ledger),
+            has_queue: false,
+            running: running_before_asking(progress, leftovers),
+        }
+    }
+}
+
+fn shown_figures(job: &Job, figures: Figures, ledger: &Ledger) -> Figures {
+    let sizes = job.group_sizes();
+    sizes.map_or(figures, |sizes| figures.in_inputs(&sizes, ledger))
 }
 
 /// Returns a row for each of the `recorded` jobs that still exists, the oldest first.
@@ -96,13 +119,14 @@ pub(super) fn row_of(
     Ok(Some(Row {
         job: job.clone(),
         figures,
+        shown: shown_figures(job, figures, &ledger),
         has_queue: true,
         running,
     }))
 }
 
 /// Returns what is known about a job's running tasks without a request to its workers.
-pub(super) fn running_before_asking(progress: Progress, leftovers: Leftovers) -> Count {
+fn running_before_asking(progress: Progress, leftovers: Leftovers) -> Count {
     if progress == Progress::Running || leftovers.consumers > 0 {
         Count::AtLeast(0)
     } else {
@@ -124,13 +148,7 @@ fn row_without_queue(job: &Job, is_running: bool, report: &Report) -> Result<Opt
     } else {
         Progress::Stopped
     };
-    let totals = job.read_ledger()?.totals();
-    let row = Row {
-        job: job.clone(),
-        figures: Figures::new(&job.record, totals, Leftovers::default(), progress),
-        has_queue: false,
-        running: running_before_asking(progress, Leftovers::default()),
-    };
+    let row = Row::from_ledger(job, &job.read_ledger()?, progress);
 
     // Another process may have deleted the job meanwhile.
     let still_exists = job.reload()?.is_some();

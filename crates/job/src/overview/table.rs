@@ -84,7 +84,7 @@ fn print_events(jobs: &[Row], queues: &[OtherQueue], report: &mut Report) {
     }
 
     for row in jobs {
-        let mut fields = row.figures.fields(&row.job.record);
+        let mut fields = row.shown.fields(&row.job.record);
         fields["running"] = row.running.exact().into();
         report.json_event("job", || fields);
     }
@@ -123,7 +123,7 @@ fn print_table(jobs: &[Row], queues: &[OtherQueue], extent: Extent, report: &mut
 
 fn job_entry(row: &Row, home: Option<&Path>) -> Entry {
     let record = &row.job.record;
-    let figures = row.figures;
+    let figures = row.shown;
     let urgency = match figures.state {
         JobStatus::Failed => Urgency::Failed,
         JobStatus::Outdated => Urgency::Outdated,

@@ -299,6 +299,10 @@ impl Record {
             .map_or(Grouping::None, Grouping::Stdin)
     }
 
+    pub fn has_groups(&self) -> bool {
+        self.grouping() != Grouping::None
+    }
+
     /// Returns the options that say how the command gets an input.
     pub fn format(&self) -> Vec<Word> {
         let work = self.work();

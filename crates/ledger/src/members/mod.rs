@@ -1,11 +1,13 @@
 //! The inputs in a job's groups of arguments (`-n`, `-X`), called *members*. The ledger has an outcome only for each group.
 //!
 //! The `file` says which group each input was sent in. [`Memberships`] tells from that which inputs of a new list have
-//! succeeded, in whatever order the list has them.
+//! succeeded, in whatever order the list has them. `sizes` counts them.
 
 mod file;
+mod sizes;
 
 pub use file::{Member, MemberFile};
+pub use sizes::{GroupSizes, SizesByOutcome};
 
 use crate::Ledger;
 use crate::matching::Digest;

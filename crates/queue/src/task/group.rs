@@ -3,7 +3,7 @@
 
 use super::headers;
 use super::message::Task;
-use wq_base::group::split_group;
+use wq_base::group::{group_line, split_group};
 
 impl Task {
     /// Returns the body as a single value. If `new_task -n` packed exactly one item into the body, the item's final
@@ -16,6 +16,19 @@ impl Task {
                 item
             }
             body => body,
+        }
+    }
+
+    pub fn is_group(&self) -> bool {
+        self.properties.header(headers::GROUP).is_some()
+    }
+
+    /// Like [`Self::line`], but formats the items of a group as separate words.
+    pub fn items_line(&self) -> String {
+        if self.is_group() {
+            group_line(&self.body)
+        } else {
+            self.line()
         }
     }
 

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, HashMap};
 use wq_admin::CauseSummary;
 use wq_admin::overview::{self, ERROR_WIDTH, MAX_CAUSES};
 use wq_base::counted;
+use wq_base::group::task_noun;
 use wq_base::output::without_middle;
+use wq_job::record::Record;
 use wq_slots::sink::Failure;
 
 /// The maximum number of inputs for which the error of their first attempt is kept for the final summary. More are not
@@ -31,9 +33,21 @@ pub struct Failures {
     /// The number of inputs whose success was revoked, because a persistent command may have given the wrong reply for
     /// them.
     suspects: u64,
+    has_groups: bool,
 }
 
 impl Failures {
+    pub fn of_job(record: &Record) -> Self {
+        Self {
+            has_groups: record.has_groups(),
+            ..Self::default()
+        }
+    }
+
+    fn noun(&self) -> &'static str {
+        task_noun(self.has_groups)
+    }
+
     /// Whether the input at `position` had the same error in its first attempt.
     pub fn is_repeat(&self, position: u64, failure: &Failure) -> bool {
         let first = self.retried.get(&position);
@@ -89,7 +103,7 @@ impl Failures {
 
     /// Returns the lines that describe the most frequent `causes`, each with its first inputs.
     pub fn by_cause(&self, causes: &[CauseSummary], has_hosts: bool) -> Vec<String> {
-        overview::by_cause(causes, has_hosts, |input| self.describe(input))
+        overview::by_cause(causes, has_hosts, self.noun(), |input| self.describe(input))
     }
 
     pub fn has_retries(&self) -> bool {
@@ -106,15 +120,16 @@ impl Failures {
             lines = self.list(self.retried.values(), count);
         }
 
+        let noun = self.noun();
         match count {
             0 => return Vec::new(),
             1 => lines.insert(
                 0,
-                "1 input that is left has failed, and waits for a retry:".to_owned(),
+                format!("1 {noun} that is left has failed, and waits for a retry:"),
             ),
             _ => lines.insert(
                 0,
-                format!("{count} inputs that are left have failed, and wait for a retry:"),
+                format!("{count} {noun}s that are left have failed, and wait for a retry:"),
             ),
         }
         lines
@@ -128,14 +143,16 @@ impl Failures {
 
     /// Describes the first of `count` failures.
     fn list<'a>(&self, failures: impl Iterator<Item = &'a Failure>, count: u64) -> Vec<String> {
+        let noun = self.noun();
         let mut lines = Vec::new();
         for Failure { input, error, .. } in failures.take(MAX_CAUSES) {
-            lines.push(format!("1 input: {}", without_middle(error, ERROR_WIDTH)));
+            lines.push(format!("1 {noun}: {}", without_middle(error, ERROR_WIDTH)));
             lines.extend(self.describe(input));
         }
 
         if let more @ 1.. = count.saturating_sub(MAX_CAUSES as u64) {
-            lines.push(format!("and {}", counted(more, "other failed input")));
+            let others = counted(more, &format!("other failed {noun}"));
+            lines.push(format!("and {others}"));
         }
         lines
     }

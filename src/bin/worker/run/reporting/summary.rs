@@ -17,6 +17,7 @@ use wq_ledger::{Counts, Totals};
 use wq_options::name::Name;
 
 use std::time::Duration;
+use wq_base::group::task_noun;
 use wq_base::output::{Fields, Report, Verbosity, stdout_file};
 use wq_base::{ExitCode, Fault, Kind, counted, quoted};
 
@@ -42,8 +43,19 @@ const NEW_FILE_ADVICE: &str =
 pub struct Earlier {
     /// How many inputs of the new list had already succeeded in earlier runs.
     pub listed: u64,
+    /// With groups of arguments, how many single inputs of the new list were done or outdated.
+    pub members: u64,
     /// The outcome counts of the whole job before it got the new input list.
     pub before: Counts,
+}
+
+/// The counts in the first line of the summary, and in its JSON event.
+#[derive(Clone, Copy)]
+pub struct ShownCounts {
+    pub figures: Figures,
+    pub done_now: u64,
+    pub done_earlier: u64,
+    pub by_others: u64,
 }
 
 /// The facts for the final summary that are known only to this run, and are not among the job's stored outcomes.
@@ -88,6 +100,8 @@ pub struct Summary<'a> {
     pub observed: Observed,
     /// The number of tasks done by workers that this `worker run` did not start, such as `worker --job`.
     pub by_others: u64,
+    /// The counts of single inputs, if the job's tasks are groups whose sizes are known. The other fields count tasks.
+    pub of_inputs: Option<ShownCounts>,
     pub halt_reason: Option<String>,
     /// Whether the run has had an error other than failed inputs, so that its outcomes may not have been stored.
     pub has_errors: bool,
@@ -151,17 +165,19 @@ impl Summary<'_> {
 
     /// Returns the fields of the JSON event `job`.
     fn fields(&self, figures: &Figures) -> Fields {
-        let mut fields = figures.fields(&self.job.record);
+        let shown = self.shown(figures);
+        let mut fields = shown.figures.fields(&self.job.record);
         if let Some(earlier) = self.earlier {
-            fields["done_now"] = self.done_now(figures).into();
-            fields["done_earlier"] = earlier.listed.into();
+            let of_inputs = self.of_inputs.map(|counts| counts.done_earlier);
+            fields["done_now"] = shown.done_now.into();
+            fields["done_earlier"] = of_inputs.unwrap_or(earlier.listed).into();
         }
 
         let restarted = self.observed.restarted.as_ref();
         let further = [
             ("up_to_date", self.observed.tally.up_to_date),
             ("replaced", self.observed.tally.replaced),
-            ("done_by_others", self.by_others),
+            ("done_by_others", shown.by_others),
             ("bytes_sent", self.observed.tally.transferred.sent),
             ("bytes_received", self.observed.tally.transferred.received),
             ("restarted", restarted.map_or(0, |inputs| inputs.count)),
@@ -404,8 +420,25 @@ impl Summary<'_> {
             .is_ok_and(|figures| figures.discarded > recorded)
     }
 
-    fn done_now(&self, figures: &Figures) -> u64 {
-        figures.done.saturating_sub(self.counts_before().done)
+    fn shown(&self, figures: &Figures) -> ShownCounts {
+        let done_before = self.counts_before().done;
+        let outdated = self.job.record.changed_inputs;
+
+        self.of_inputs.unwrap_or(ShownCounts {
+            figures: *figures,
+            done_now: figures.done.saturating_sub(done_before),
+            done_earlier: match self.earlier {
+                Some(earlier) => earlier.listed.saturating_sub(outdated),
+                None => done_before.min(figures.done),
+            },
+            by_others: self.by_others,
+        })
+    }
+
+    /// Returns `count` with the word for the job's tasks, after `prefix`.
+    fn tasks(&self, count: u64, prefix: &str) -> String {
+        let noun = task_noun(self.job.record.has_groups());
+        counted(count, &format!("{prefix}{noun}"))
     }
 
     /// Returns a line for each notable fact that the totals do not show, such as a halt, retries or unprinted output.
@@ -420,21 +453,21 @@ impl Summary<'_> {
 
         let retried = self.totals.inputs.retried + self.totals.added.retried;
         if let count @ 1.. = retried.saturating_sub(self.counts_before().retried) {
-            let inputs = counted(count, "input");
+            let inputs = self.tasks(count, "");
             lines.push(format!("{inputs} succeeded only after a retry"));
         }
         lines.extend(self.observed.tally.replacement_remark());
         lines.extend(self.observed.tally.transfer_remark());
 
         if let count @ 1.. = self.by_others {
-            lines.push(format!("other workers did {}", counted(count, "input")));
+            lines.push(format!("other workers did {}", self.tasks(count, "")));
         }
         if let count @ 1.. = self.observed.partial_outputs {
-            let inputs = counted(count, "failed input");
+            let inputs = self.tasks(count, "failed ");
             lines.push(format!("stdout holds partial output of {inputs}"));
         }
         if let count @ 1.. = self.observed.diverted_outputs {
-            let inputs = counted(count, "failed input");
+            let inputs = self.tasks(count, "failed ");
             lines.push(format!(
                 "the stdout of {inputs} went to stderr, so that the file gets each output only once"
             ));
@@ -447,7 +480,7 @@ impl Summary<'_> {
         }
         lines.extend(self.observed.missing.remarks());
         if let count @ 1.. = self.totals.held {
-            let inputs = counted(count, "input");
+            let inputs = self.tasks(count, "");
             lines.push(format!(
                 "the output of {inputs} is kept until the job is resumed"
             ));
@@ -463,7 +496,7 @@ impl Summary<'_> {
         if let Some(Restarted { count, list }) = &self.observed.restarted {
             lines.push(format!(
                 "{} started again after an interruption; to list them:",
-                counted(*count, "input")
+                self.tasks(*count, "")
             ));
             lines.push(format!(
                 "  cat {}",
@@ -504,8 +537,9 @@ impl Summary<'_> {
             Err(fault) => return format!("job {name} cannot be counted: {fault}"),
         };
 
-        let mut parts = self.successes(figures);
-        parts.extend(self.other_counts(figures));
+        let shown = self.shown(figures);
+        let mut parts = self.successes(&shown);
+        parts.extend(self.other_counts(&shown.figures));
         parts.push(match self.elapsed.as_secs() {
             0..10 => format!("after {:.1}s", self.elapsed.as_secs_f64()),
             _ => format!("after {}", compact(self.elapsed)),
@@ -513,21 +547,21 @@ impl Summary<'_> {
         format!("job {name}: {}", parts.join(", "))
     }
 
-    fn successes(&self, figures: &Figures) -> Vec<String> {
+    fn successes(&self, shown: &ShownCounts) -> Vec<String> {
         let up_to_date = self.observed.tally.up_to_date;
-        let done = self.done_now(figures).saturating_sub(up_to_date);
+        let done = shown.done_now.saturating_sub(up_to_date);
 
-        let mut parts = vec![format!("{done} done")];
+        let counts_groups = self.job.record.has_groups() && self.of_inputs.is_none();
+        let mut parts = if counts_groups {
+            vec![format!("{} done", counted(done, "group"))]
+        } else {
+            vec![format!("{done} done")]
+        };
         if up_to_date > 0 {
             parts.push(format!("{up_to_date} up to date"));
         }
-        if let Some(earlier) = self.earlier {
-            let still_done = earlier
-                .listed
-                .saturating_sub(self.job.record.changed_inputs);
-            parts.push(format!("{still_done} done earlier"));
-        } else if let count @ 1.. = self.counts_before().done.min(figures.done) {
-            parts.push(format!("{count} done earlier"));
+        if self.earlier.is_some() || shown.done_earlier > 0 {
+            parts.push(format!("{} done earlier", shown.done_earlier));
         }
         parts
     }

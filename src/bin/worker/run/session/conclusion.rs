@@ -1,6 +1,7 @@
 //! The end of a run: gathers the facts for the `ending`, and carries it out.
 
 use super::ending::{self, Deletion, Disposal, Errors, Facts, Plan, Stop};
+use super::group_inputs::GroupInputs;
 use super::older_jobs;
 use super::sink::LedgerSink;
 use super::{Origin, kind_of};
@@ -55,6 +56,7 @@ impl Conclusion<'_> {
 
         // Take these totals before `figures` adds the outcomes of other workers.
         let own_totals = self.sink.totals();
+        let group_inputs = GroupInputs::of(&self.job, &self.sink);
         let mut figures = self.figures(&stop, report);
 
         let of_sink = self.sink.close();
@@ -91,7 +93,8 @@ impl Conclusion<'_> {
             .verdict
             .is_some_and(|verdict| !verdict.is_doubtful)
             && self.errors.is_empty();
-        let summary = self.summary(ending.figures, own_totals, observed, facts);
+        let mut summary = self.summary(ending.figures, own_totals, observed, facts);
+        summary.of_inputs = group_inputs.and_then(|inputs| inputs.count(&summary, &self.sink));
         self.print(&summary, ending.code, report);
 
         let has_files_here = summary.observed.missing.remarks().next().is_none();
@@ -282,6 +285,7 @@ impl Conclusion<'_> {
             by_others: done.saturating_sub(own.inputs.done + own.added.done),
             halt_reason: facts.stop.halted.map(|halted| halted.reason),
             has_errors: !self.errors.is_empty(),
+            of_inputs: None,
             elapsed: self.started.elapsed(),
         }
     }

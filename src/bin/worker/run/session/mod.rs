@@ -7,7 +7,8 @@
 //!   commands of added workers meanwhile.
 //!   `outdated_job` stops a call if what the job has done no longer holds.
 //! - The `selector` decides which inputs of a list need a task. It asks the `review` of their files, and the `output_check`.
-//!   With `-n` or `-X`, it joins them into `groups`. If no input needs a task, the call ends `without_broker`.
+//!   With `-n` or `-X`, it joins them into `groups`, whose `group_inputs` the summary counts. If no input needs a task, the
+//!   call ends `without_broker`.
 //! - In a session, the `workers` run while `sending` publishes the `feed`. `sink` carries out the ledger's decisions, and
 //!   `halting` decides when `--halt` applies. The `conclusion` gathers the facts from which the `ending` chooses the
 //!   exit code. A `dry_run` only prints the commands.
@@ -17,6 +18,7 @@ mod conclusion;
 mod dry_run;
 mod ending;
 mod feed;
+mod group_inputs;
 mod groups;
 mod halting;
 mod later_list;
@@ -462,8 +464,11 @@ impl<'a> Session<'a> {
             connector = connector.without_retries();
         }
 
+        let mut config = admin_config(&connector, &self.job.name)?;
+        config.has_groups = self.job.record.has_groups();
+
         Ok(Conclusion {
-            config: Some(admin_config(&connector, &self.job.name)?),
+            config: Some(config),
             connect_late: None,
             job: self.job,
             lock: self.lock,

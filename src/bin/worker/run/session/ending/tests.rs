@@ -25,6 +25,7 @@ fn facts(changes: &[Change]) -> Facts {
 
 fn figures(state: JobStatus, done: u64) -> Figures {
     Figures {
+        sent: None,
         state,
         done,
         left: 0,

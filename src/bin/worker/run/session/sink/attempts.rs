@@ -26,6 +26,8 @@ pub(super) struct Attempts {
     pub made_files: Option<MadeFiles>,
     /// The maximum number of retries per input, to be mentioned in a note at the first retry. `None` if no note is due.
     pub unannounced_retries: Option<u32>,
+    /// The positions of the groups that have succeeded in this run. `None` if the job has no groups.
+    pub successful_groups: Option<Vec<u64>>,
     output: Option<OutputTemplate>,
     report: Report,
 }
@@ -33,7 +35,7 @@ pub(super) struct Attempts {
 impl Attempts {
     pub fn new(job: &Job, options: &JobArgs, before: Totals, report: &Report) -> Self {
         Self {
-            failures: Failures::default(),
+            failures: Failures::of_job(&job.record),
             observed: Observed {
                 before,
                 lacks_retries: lacks_retries(options),
@@ -42,6 +44,7 @@ impl Attempts {
             restarts: open_restarts(job, options),
             made_files: watch_made_files(job, options),
             unannounced_retries: None,
+            successful_groups: job.record.has_groups().then(Vec::new),
             output: options.worker.command.output(),
             report: report.for_thread(Verbosity::Verbose),
         }
@@ -94,6 +97,11 @@ impl Attempts {
     /// Counts a stored outcome for the summary and for `--halt`.
     pub fn on_outcome(&mut self, position: u64, outcome: &TaskOutcome) {
         self.observed.tally.count(outcome);
+        if let Some(groups) = &mut self.successful_groups
+            && outcome.ending.is_success()
+        {
+            groups.push(position);
+        }
         if let Some(OutputRemark::Outdated(cause)) = outcome.remark {
             let output = self
                 .output_of(outcome)

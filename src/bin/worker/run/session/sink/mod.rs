@@ -52,8 +52,8 @@ use wq_job::progress::made_files::MadeFiles;
 use wq_job::progress::other_workers::{Others, Successes};
 use wq_job::progress::restarts::Restarts;
 use wq_job::store::Job;
-use wq_ledger::Totals;
 use wq_ledger::matching::Removed;
+use wq_ledger::{Ledger, Totals};
 use wq_sender::ListRecord;
 use wq_slots::sink::{
     HaltAction, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt,
@@ -298,6 +298,16 @@ impl LedgerSink {
 
     pub fn totals(&self) -> Totals {
         self.state().store.ledger.totals()
+    }
+
+    pub fn read_ledger<T>(&self, read: impl FnOnce(&Ledger) -> T) -> T {
+        read(&self.state().store.ledger)
+    }
+
+    /// Returns the positions of the groups that have succeeded on this run's own workers.
+    pub fn take_successful_groups(&self) -> Vec<u64> {
+        let groups = self.state().attempts.successful_groups.take();
+        groups.unwrap_or_default()
     }
 
     /// Prints all stored task output, without waiting for earlier inputs. Call this when no further outcome can come.

@@ -54,10 +54,15 @@ impl NewList {
         let before = ledger.totals().inputs;
         let counts = self.counts.get_or_insert(Counts {
             length: 0,
-            earlier: Earlier { listed: 0, before },
+            earlier: Earlier {
+                listed: 0,
+                members: 0,
+                before,
+            },
         });
         counts.length += length;
         counts.earlier.listed += length - records.len() as u64;
+        counts.earlier.members += removed.members;
         let done = &mut counts.earlier.before.done;
         *done =
             (*done + removed.inherited.len() as u64).saturating_sub(removed.revoked.len() as u64);
