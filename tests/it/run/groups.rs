@@ -1,4 +1,6 @@
 //! The inputs of a group are separate arguments, and `--resume` knows each of them.
+//!
+//! `whole_groups` has the rules of `--resume` that are special to `-n`.
 
 use super::User;
 use crate::env::{Shell, replay};
@@ -14,7 +16,7 @@ run() { worker run --quiet -k "$@"; }
 mkdir bad; printf '#!/bin/sh\nfor a; do [ ! -e "bad/$a" ] || exit 1; done\necho "$@"\n' > job; chmod +x job
 "#;
 
-fn check(transcript: &str) {
+pub(super) fn check(transcript: &str) {
     let mut shell = Shell::new();
     shell.run(FUNCTIONS);
     replay(&mut shell, transcript);
@@ -48,6 +50,22 @@ $ { echo a; sleep 2.5; echo b; echo c; } | run -n 2 echo
 a b
 c
 "#,
+    );
+}
+
+#[test]
+fn a_short_list_is_spread_only_on_request() {
+    check(
+        r"
+$ for options in -X '-X -S 2/:' '--xargs -j 2' '-X -n 3' '-X -j 2'; do run $options echo ::: a b c d; done
+a b c d
+a b c d
+a b c d
+a b c
+d
+a b
+c d
+",
     );
 }
 
@@ -112,7 +130,7 @@ $ touch bad/5; seq 9 | run -X -j 3 ./job {#}: {} 2> /dev/null
 $ rm bad/5; seq 11 | run --resume -X -j 2 --dry-run ./job {#}: {}
 ./job 2: 4 5 6
 ./job 4: 10 11
-$ printf '%s\n' 9 6 0 4 1 | run --resume -n 9 ./job {#}: {} | cut -d ' ' -f 2- | xargs
+$ printf '%s\n' 9 6 0 4 1 | run --resume -X -n 9 -j 1 ./job {#}: {} | cut -d ' ' -f 2- | xargs
 6 0 4
 $ seq 0 9 | run --resume -X -j 1 ./job {#}: {} | cut -d ' ' -f 2-
 5
@@ -129,29 +147,14 @@ y b
 }
 
 #[test]
-fn resuming_never_mixes_two_pairs() {
-    check(
-        r#"
-$ mkdir out; for name in a b c d; do echo $name > $name; done; run --resume -n 2 cp ::: a out b out
-$ run --resume -n 2 cp ::: c out d out 2> /dev/null
-[exit 1]
-$ cat d; run -n 2 sh -c 'for name do echo "$name"; done | xargs' sh ::: a b c d
-d
-a b
-c d
-"#,
-    );
-}
-
-#[test]
 fn the_rest_of_a_group_is_not_taken_for_that_group() {
     check(
         r"
-$ touch bad/a; run --resume -n 3 ./job ::: a b c 2> /dev/null
+$ touch bad/a; run --resume -X -j 1 ./job ::: a b c 2> /dev/null
 [exit 1]
-$ run --resume -n 3 ./job ::: b
+$ run --resume -X -j 1 ./job ::: b
 b
-$ rm bad/a; run --resume -n 3 ./job ::: a b c | xargs
+$ rm bad/a; run --resume -X -j 1 ./job ::: a b c | xargs
 a c
 ",
     );
@@ -165,7 +168,7 @@ $ run -n 2 ./job ::: a b c d | xargs; touch bad/c; run -n 2 ./job ::: e f b c 2>
 a b c d
 e f
 [exit 1]
-$ all() { run --resume -n 2 ./job ::: a b c d e f 2> /dev/null; }; all
+$ all() { run --resume -X -j 2 ./job ::: a b c d e f 2> /dev/null; }; all
 b
 [exit 1]
 $ rm bad/c; all; all
@@ -178,7 +181,7 @@ c
 fn a_changed_file_outdates_only_its_own_input() {
     check(
         r#"
-$ all() { run --resume -n 3 "$@" ./job ::: a b c; }; touch a b c; all
+$ all() { run --resume -X -j 1 "$@" ./job ::: a b c; }; touch a b c; all
 a b c
 $ echo new > b; all 2>&1
 error: 1 input is outdated…
@@ -187,6 +190,39 @@ $ touch bad/b; all --changed run 2> /dev/null
 [exit 1]
 $ rm bad/b; all; all
 b
+"#,
+    );
+}
+
+#[test]
+fn the_summary_and_the_list_of_jobs_count_inputs() {
+    check(
+        r#"
+$ all() { worker run --resume -n 3 ./job ::: a 'b c' d e f g h i "$@" 2>&1 > /dev/null | sed -n '/^job/,$p' | head -n 4; }
+$ counts() { worker jobs --job last 2> /dev/null | awk 'NR == 2 { print $3, $4, $5, $6 }'; }
+$ touch bad/a bad/h; all
+job job-…: 3 done, 5 failed, after …
+5 inputs in 2 groups: exit code 1
+    …
+    …
+$ rm bad/h; all j k; counts
+job job-…: 4 done, 3 done earlier, 3 failed, after …
+3 inputs in 1 group: exit code 1
+    a 'b c' d
+…
+failed 7 0 3
+$ worker status --job last 2>&1 | grep -c -e '1 failed group' -e "^    a 'b c' d"
+2
+$ rm bad/a; worker run --resume 2>&1 | tail -n 1; all j k; counts
+job job-…: 3 done, 7 done earlier, after …
+job job-…: 0 done, 10 done earlier, after …
+done 10 0 0
+$ seq 7 | worker run -n 3 -j 1 --halt soon,done=1 true 2>&1 | grep ^job
+job true-…: 3 done, 4 left, after …
+$ worker run -n 2 false ::: a b 2>&1 | head -n 1
+warning: group `a b` failed…
+$ seq 3 | worker run -n 2 --stdin cat 2>&1 > /dev/null
+job cat-…: 2 groups done, after …
 "#,
     );
 }
