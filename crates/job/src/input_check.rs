@@ -38,12 +38,4 @@ impl JobList for RecordedList {
             _ => Ok(Listing::Listed),
         }
     }
-
-    fn has(&self, body: &[u8]) -> bool {
-        let wanted = digest_of(body);
-        let found = DigestFile::read(&self.directory, |mut digests| {
-            Iterator::any(&mut digests, |digest| digest == wanted)
-        });
-        found.unwrap_or(false)
-    }
 }

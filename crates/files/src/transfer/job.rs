@@ -24,9 +24,6 @@ pub enum Listing {
 /// What a job has recorded of its list.
 pub trait JobList: Send + Sync {
     fn look_up(&self, input: ListedInput<'_>) -> io::Result<Listing>;
-
-    /// Whether any input so far is `body`. This may read the whole list.
-    fn has(&self, body: &[u8]) -> bool;
 }
 
 pub type InputCheck = Box<dyn JobList>;

@@ -39,10 +39,6 @@ impl JobList for TwoInputs {
             _ => Listing::Unknown,
         })
     }
-
-    fn has(&self, body: &[u8]) -> bool {
-        body == b"a.in" || body == b"taken.in"
-    }
 }
 
 impl Rig {

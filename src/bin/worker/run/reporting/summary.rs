@@ -33,7 +33,7 @@ const RETRY_ADVICE: &str =
 const RUN_CAVEAT: &str = "`--changed run` also runs the inputs that `--changed skip` would accept, so use it with the very \
     command and variables of this call";
 
-const EXTRA_FILES_ADVICE: &str = "add `--extra-files keep` or `--extra-files delete` to that line";
+const EXTRA_FILES_ADVICE: &str = "add --extra-files to that line, as the error says";
 
 const NEW_FILE_ADVICE: &str =
     "send its output to a new file, because the present file already has output of those inputs";
