@@ -1,7 +1,8 @@
 //! Forms the groups of `-X`. Their inputs are independent, so each input that has succeeded is left out.
 
 use super::numbering::Numbering;
-use super::packer::{Group, Limits, Packer, size_in_command};
+use super::packer::{Group, Packer};
+use crate::run::line::group_limits::{Limits, size_in_command};
 use crate::run::session::review::Review;
 use std::collections::{HashSet, VecDeque};
 use wq_ledger::matching::{Match, Success, digest_of};

@@ -1,5 +1,5 @@
 //! Joins the inputs that must run into groups of arguments, which become the job's tasks. The groups of `-n` are `whole`, and
-//! those of `-X` have `independent` inputs. The `packer` knows what fits into a command, and `numbering` gives each group its
+//! those of `-X` have `independent` inputs. The `packer` fills the commands of `-X`, and `numbering` gives each group its
 //! position.
 
 mod independent;
@@ -8,10 +8,10 @@ mod packer;
 mod whole;
 
 use super::review::Review;
+use crate::run::line::group_limits::Limits;
 use crate::run::line::plan::Plan;
 use independent::IndependentInputs;
 use numbering::{Numbering, Unsaved};
-use packer::Limits;
 use std::collections::VecDeque;
 use std::mem;
 use std::num::NonZeroU32;

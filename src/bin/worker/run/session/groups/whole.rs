@@ -3,7 +3,8 @@
 //! A group has several *parts* only if it begins with a shorter group that has succeeded, or is too long for one command.
 
 use super::numbering::Numbering;
-use super::packer::{Group, Limits, size_in_command};
+use super::packer::Group;
+use crate::run::line::group_limits::{Limits, size_in_command};
 use crate::run::session::review::Review;
 use std::collections::VecDeque;
 use std::mem;
