@@ -59,7 +59,17 @@ pub(super) fn make(
                 .as_mut()
                 .is_ok_and(|run| check_for_full_disk(&target, &attempt, job, run));
 
+            let stopped = result.as_mut().ok().and_then(|run| run.stopped.take());
+            let earlier_warnings = warnings.len();
             let result = finish(slot, &job.task, *attempt, result, &mut warnings);
+
+            let is_kept = |warning: &Warning| matches!(warning, Warning::KeptAttempt(_));
+            if let Some(processes) = stopped
+                && warnings[earlier_warnings..].iter().any(is_kept)
+            {
+                processes.spare();
+            }
+
             if has_filled_disk && headers::attempt(&job.task) == 1 {
                 target.on_overflow();
             }

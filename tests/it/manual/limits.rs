@@ -19,7 +19,8 @@ fn a_failure_before_a_pipe_goes_unnoticed_only_where_the_manual_says() {
     run("false | cat").expect(1);
     for line in [
         r#"sh -c "false | cat""#,
-        "cat <(false)",
+        "cat <(for a in 1; do false; done)",
+        "cat <(false); wait $!",
         "for a in 1; do false; done | cat",
         "false | cat; : $PIPESTATUS",
         "false | cat; jobs",

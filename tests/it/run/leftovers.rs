@@ -54,9 +54,34 @@ fn an_output_that_is_still_written_gets_no_name_and_its_source_stays() {
 }
 
 #[test]
+fn a_writer_that_holds_the_only_copy_of_an_input_may_finish() {
+    let user = user();
+    let line = "exec 3< {}; (until [ -e go ]; do sleep 0.02; done; cat <&3) > {out} & rm {}";
+
+    let ended = user.bash(&format!(
+        "worker run --output {{}}.out '{line}' ::: data; echo $?; touch go"
+    ));
+    assert_eq!(ended.says("is kept in").stdout, "1\n");
+    user.bash("until grep -qs text .wq-*/*.kept-*/data.out; do sleep 0.02; done")
+        .expect(0);
+}
+
+#[test]
+fn the_advice_for_a_daemon_works() {
+    let user = user();
+    user.write("daemon", STAY);
+
+    user.bash("worker run 'cd {} && sh daemon > log 2>&1 &' ::: .")
+        .expect(1)
+        .says("`( … ) > /dev/null &`");
+    user.bash("worker run '(cd {} && sh daemon > log 2>&1) > /dev/null &' ::: .")
+        .expect(0);
+}
+
+#[test]
 fn the_guard_of_an_abandoned_substitution_fails_nothing() {
     let user = user();
-    let line = format!("{{ head -n 1 <(cat {{}}; {STAY}); }} > first");
+    let line = format!("exec 2>&1; {{ head -n 1 <(cat {{}}; {STAY}); }} > first");
 
     user.bash(&format!("worker run '{line}' ::: data"))
         .expect(0);

@@ -42,7 +42,7 @@ fn no_further_command_starts_in_any_subshell() {
         "./fail | sort > out & while :; do (until [ -s out ]; do sleep 0.01; done; rm {}) & sleep 0.005; done",
         "(./fail | ./fail | ./fail | cat; rm {}); rm {}",
         "{ ./fail | cat; } 2>/dev/null; rm {}",
-        "seq 999999 | tee >(cat > missing/copy) | gzip > out && rm {}",
+        "seq 999999 | tee >(true) | gzip > out && rm {}",
     ] {
         let run = format!("rm -f out; worker run --retries 0 --ok-exit 3 '{line}' ::: data");
         user.bash(&run).expect(1).says("has failed before a pipe");
@@ -56,12 +56,26 @@ fn a_failure_in_a_substitution_names_a_way_out_that_works() {
 
     user.bash("worker run 'sort <(./fail {}) > out && rm {}' ::: data")
         .expect(1)
-        .says("`./fail` has failed in <(...), with exit code 3 (if that is harmless, write: <(… || true))");
+        .says("`./fail` has failed in <(...) or >(...), with exit code 3 (if that is harmless, write: (… || true))");
     assert!(user.path("data").exists());
 
     user.bash("worker run 'sort <(./fail {} || true) > out' ::: data")
         .expect(0);
     assert_eq!(fs::read_to_string(user.path("out")).unwrap(), "half\n");
+}
+
+#[test]
+fn a_pipeline_waits_for_a_substitution_that_writes() {
+    let user = user();
+    let run = |writer: &str| {
+        user.bash(&format!("worker run --output {{}}.out 'tee >({writer} > {{out}}) < {{}} | cksum && rm {{}}' ::: data"))
+    };
+
+    run("cat; ./fail")
+        .expect(1)
+        .says("has failed in <(...) or >(...)");
+    run("sleep 1.5; cat").expect(0);
+    assert_eq!(fs::read_to_string(user.path("data.out")).unwrap(), "b\na\n");
 }
 
 #[test]
@@ -80,7 +94,7 @@ fn the_last_program_cannot_ignore_a_guard() {
 
         user.bash(&run)
             .expect(1)
-            .says("has failed in <(...), with exit code 3 (if that");
+            .says("has failed in <(...) or >(...), with exit code 3 (if that");
         assert!(!user.path("data.out").exists(), "{start}");
     }
 }
@@ -102,7 +116,7 @@ fn a_group_has_its_guards_too() {
         .expect(0);
     user.bash("worker run -n 2 'cat <(grep x {}) | wc -l' ::: data missing")
         .expect(1)
-        .says("`grep` has failed in <(...), with exit code 2");
+        .says("`grep` has failed in <(...) or >(...), with exit code 2");
 }
 
 #[test]

@@ -3,9 +3,10 @@
 use super::process::read_or_pause;
 use crate::forwarding::Capture;
 use crate::process::child::{Child, SPAWN_TIME};
+use crate::process::stopped::StoppedProcesses;
 use crate::process::{session, writers};
 use crate::slot::Slot;
-use rustix::process::{Pid, Signal, kill_process, test_kill_process_group};
+use rustix::process::{Pid, test_kill_process_group};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -16,7 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 const HOLDS_STDOUT: &str = "the command has exited, but a background process still holds its stdout; end the command with \
-    `wait`, or redirect that process's output";
+    `wait`, or start a daemon with `( … ) > /dev/null &`";
 
 const HOLDS_OUTPUT_FILE: &str = "the command has exited, but a background process still writes to {out}; end the command with `wait`";
 
@@ -34,9 +35,16 @@ pub(super) struct Leftovers<'a, 'capture> {
     pub capture: &'a mut Capture<'capture>,
 }
 
+/// The work of a command that its leftover processes have not finished.
+pub(super) struct Unfinished {
+    pub reason: &'static str,
+    /// Those processes, if they may write to `{out}`.
+    pub processes: Option<StoppedProcesses>,
+}
+
 impl Leftovers<'_, '_> {
-    /// Reads the late output, and returns why the command's work is unfinished, if it is.
-    pub(super) fn settle(mut self) -> Option<&'static str> {
+    /// Reads the late output, and returns the command's work if it is unfinished.
+    pub(super) fn settle(mut self) -> Option<Unfinished> {
         if self.slot.control().is_interrupted() {
             self.read_while(SPAWN_TIME, |leftovers| leftovers.child.has_open_output());
             self.child.close();
@@ -56,12 +64,13 @@ impl Leftovers<'_, '_> {
             (true, true) => Some(HOLDS_STDOUT),
             (true, false) => None,
         };
-        if reason.is_some() && self.staged.is_some() {
-            self.kill(&writers);
-        }
-
+        let leader = self.child.pid();
         self.child.close();
-        reason
+
+        Some(Unfinished {
+            reason: reason?,
+            processes: self.staged.map(|_| StoppedProcesses::stop(leader, writers)),
+        })
     }
 
     /// Reads stdout and stderr to their ends, and returns whether a process keeps stdout open for too long.
@@ -85,7 +94,7 @@ impl Leftovers<'_, '_> {
         }
 
         let stdout = self.child.stdout_inode();
-        stdout.is_some_and(|inode| !writers::is_only_saved(inode, self.started))
+        stdout.is_some_and(|inode| !writers::all_write_elsewhere(inode, self.started))
     }
 
     /// A plain worker only warns that it drops the output of a leftover process.
@@ -116,15 +125,6 @@ impl Leftovers<'_, '_> {
             !found.is_empty()
         });
         found
-    }
-
-    /// Kills the command's processes, because their files are about to be deleted. In `(gzip < a > {out} && rm a) &`, they
-    /// would go on to remove the only other copy.
-    fn kill(&self, writers: &[Pid]) {
-        session::signal(&[self.child.pid()].into(), Signal::KILL);
-        for writer in writers {
-            let _ = kill_process(*writer, Signal::KILL);
-        }
     }
 
     /// Reads output while `condition` holds, for at most `limit`.

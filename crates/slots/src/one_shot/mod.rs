@@ -205,6 +205,7 @@ fn run(
     };
 
     let mut run = capture.finish(end.status);
+    run.stopped = end.stopped;
     if command.is_shell_line() {
         guards::explain(&mut run.outcome);
     }

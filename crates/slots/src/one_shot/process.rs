@@ -6,6 +6,7 @@ use crate::command::Paths;
 use crate::forwarding::Capture;
 use crate::process::child::{Child, SPAWN_TIME, Stdin};
 use crate::process::deadline::Deadline;
+use crate::process::stopped::StoppedProcesses;
 use crate::slot::Slot;
 use crate::{DeliveredTask, ExitStatus, remaining};
 use rustix::event::PollFlags;
@@ -30,6 +31,7 @@ pub(super) struct Process<'a, 'capture> {
 pub(super) struct ProcessEnd {
     pub pid: Pid,
     pub status: ExitStatus,
+    pub stopped: Option<StoppedProcesses>,
     /// How many bytes were written to stdin, and how many of those the process has not read.
     pub written: u64,
     pub unread: u64,
@@ -107,15 +109,16 @@ impl Process<'_, '_> {
             capture,
         };
         let unfinished = leftovers.settle();
-        if let Some(reason) = unfinished
+        if let Some(unfinished) = &unfinished
             && self.is_success(&status)
         {
-            status = ExitStatus::Impossible(reason.to_owned());
+            status = ExitStatus::Impossible(unfinished.reason.to_owned());
         }
 
         Ok(ProcessEnd {
             pid,
             status,
+            stopped: unfinished.and_then(|unfinished| unfinished.processes),
             written,
             unread,
         })

@@ -14,9 +14,6 @@ use wq_base::system::process_stat;
 /// Allows for the coarse clocks of `/proc`.
 const CLOCK_TOLERANCE: Duration = Duration::from_millis(100);
 
-/// The first descriptor in which a shell saves a stream that it redirects.
-const FIRST_SAVED: u32 = 10;
-
 /// Returns the processes that have a file in `directory` open for writing, and have begun since the command `started`.
 pub(crate) fn of_directory(directory: &Path, started: Instant) -> Vec<Pid> {
     let Ok(directory) = directory.canonicalize() else {
@@ -34,23 +31,22 @@ pub(crate) fn of_directory(directory: &Path, started: Instant) -> Vec<Pid> {
         .collect()
 }
 
-/// Whether the pipe with this `inode` is held only as a saved stream, by subshells that write into other pipes. In
-/// `{ head <(slow); } > file`, the guard of `slow` inherits such a copy of the line's stdout, and never uses it.
-pub(crate) fn is_only_saved(inode: u64, started: Instant) -> bool {
+/// Whether each process that holds the pipe with this `inode` has another pipe as its stdout. In
+/// `{ head <(slow); } > file`, the guard of `slow` inherits a saved copy of the line's stdout, and never uses it.
+pub(crate) fn all_write_elsewhere(inode: u64, started: Instant) -> bool {
     let pipe = PathBuf::from(format!("pipe:[{inode}]"));
     let processes = begun_since(started).into_iter().map(written_files);
     let holders: Vec<_> = processes
         .filter(|files| files.values().any(|file| *file == pipe))
         .collect();
 
-    let has_only_saved = |files: &BTreeMap<u32, PathBuf>| {
-        // A process that exits during the search may show no stdout.
-        let is_piped = files
-            .get(&1)
-            .is_none_or(|stdout| stdout.to_string_lossy().starts_with("pipe:"));
-        is_piped && files.range(..FIRST_SAVED).all(|(_, file)| *file != pipe)
-    };
-    !holders.is_empty() && holders.iter().all(has_only_saved)
+    // A process that exits during the search may show no stdout.
+    let is_other_pipe =
+        |file: &PathBuf| *file != pipe && file.to_string_lossy().starts_with("pipe:");
+    !holders.is_empty()
+        && holders
+            .iter()
+            .all(|files| files.get(&1).is_none_or(is_other_pipe))
 }
 
 fn begun_since(started: Instant) -> Vec<Pid> {

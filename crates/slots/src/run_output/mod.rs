@@ -2,6 +2,7 @@
 
 mod stream;
 
+use crate::process::stopped::StoppedProcesses;
 use crate::sink::Output;
 use crate::{DeliveredTask, ExitStatus, Outcome};
 use crossbeam_channel::Sender;
@@ -24,6 +25,8 @@ pub struct RunOutput {
     pub(super) complaints: Option<Complaints>,
     /// Whether the process group of such a command has outlived it.
     pub(super) has_left_processes: bool,
+    /// The processes that were still writing the file of `--output`.
+    pub(super) stopped: Option<StoppedProcesses>,
 }
 
 impl From<ExitStatus> for RunOutput {
@@ -35,6 +38,7 @@ impl From<ExitStatus> for RunOutput {
             extra_files_error: None,
             complaints: None,
             has_left_processes: false,
+            stopped: None,
         }
     }
 }

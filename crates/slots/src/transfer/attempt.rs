@@ -76,6 +76,8 @@ fn run_command(
     });
     let mut run = result.map_err(Err)?;
     run.outcome.stderr = workspace.with_final_names(&run.outcome.stderr);
+    // Leftover writers have had only copies, so they are never spared.
+    run.stopped = None;
     workspace.is_still_in_use = run.has_left_processes;
 
     // An interrupted command counts as failed, and its files stay on the host.

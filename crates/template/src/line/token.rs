@@ -27,8 +27,8 @@ pub(super) enum Kind {
     },
     /// `(( … ))`.
     Arithmetic,
-    /// One of `;&|()` or a newline. A longer operator such as `&&` is several tokens. The list of `<(…)` begins with `<` and
-    /// ends with `)`.
+    /// One of `;&|()` or a newline. A longer operator such as `&&` is several tokens. The list of `<(…)` or `>(…)`
+    /// begins with `<` or `>`, and ends with `)`.
     Operator(u8),
 }
 
@@ -54,6 +54,11 @@ impl Token {
     /// Whether the values of an array follow, as after the `a=` of `a=(1 2)`.
     pub(super) fn opens_array(&self) -> bool {
         matches!(&self.kind, Kind::Word { text, touches_parenthesis: true, .. } if text.ends_with(b"="))
+    }
+
+    /// Whether this is the first token in the list of `<(…)` or `>(…)`.
+    pub(super) fn opens_substitution(&self) -> bool {
+        self.is_operator(b'<') || self.is_operator(b'>')
     }
 
     pub(super) fn is_operator(&self, symbol: u8) -> bool {

@@ -44,7 +44,7 @@ impl<'a> Scanner<'a> {
     /// Scans `<(…)` or `>(…)`.
     fn process_substitution(&mut self) -> Scan {
         let start = self.rest.len();
-        let is_input = self.next() == Some(b'<');
+        let direction = self.next().unwrap_or_default();
         self.next();
         self.commands(End::Parenthesis)?;
 
@@ -52,8 +52,8 @@ impl<'a> Scanner<'a> {
             kind: Kind::Operator(symbol),
             from_end,
         };
-        if is_input && let Some(list) = self.found.lists.last_mut() {
-            list.insert(0, operator(b'<', start));
+        if let Some(list) = self.found.lists.last_mut() {
+            list.insert(0, operator(direction, start));
             list.push(operator(b')', self.rest.len() + 1));
         }
         Ok(())

@@ -33,13 +33,13 @@ const KUBECTL_OPTIONS: &str = "-c -n --container --context --kubeconfig --namesp
 
 /// The first entry that matches a command applies.
 const LAUNCHERS: [Launcher; 17] = [
-    launcher(&["busybox command nohup setsid"], "", 0),
+    launcher(&["busybox command nohup prlimit setsid"], "", 0),
     launcher(&["env"], "-C -u --chdir --unset", 0),
     launcher(&["nice ionice"], "-c -n --adjustment --class", 0),
     launcher(&["stdbuf"], "-e -i -o", 0),
     launcher(&["time"], "-f -o --format --output", 0),
     launcher(&["timeout gtimeout"], "-k -s --kill-after --signal", 1),
-    launcher(&["chroot taskset"], "", 1),
+    launcher(&["chroot chrt taskset"], "", 1),
     launcher(&["flock"], "-E -w --timeout --wait", 1),
     launcher(&["sudo doas"], "-D -g -p -u --chdir --group --user", 0),
     launcher(&["sshpass"], "-d -f -p", 0),

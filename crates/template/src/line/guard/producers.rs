@@ -1,4 +1,5 @@
-//! Finds the *producers* in a list of commands: each simple command, `( )` or `{ }` before a `|` or at the end of `<(…)`.
+//! Finds the *producers* in a list of commands: each simple command, `( )` or `{ }` before a `|` or at the end of a
+//! *substitution*, which is `<(…)` or `>(…)`.
 //!
 //! A loop, `if` or `case` is no producer, because its exit code is merely that of its last test. The pipelines inside it
 //! have producers of their own.
@@ -30,24 +31,24 @@ pub(super) enum Outlet {
     Pipe,
     /// `|&`.
     PipeWithStderr,
-    /// The producer is the last command of `<(…)`.
+    /// The producer is the last command of a substitution.
     LastOfSubstitution,
-    /// The producer is all that stands in `<(…)`.
+    /// The producer is all that stands in a substitution.
     WholeSubstitution,
 }
 
 /// The producers of one list of commands.
 pub(super) struct Producers<'a> {
     pub before_pipes: Vec<Producer<'a>>,
-    /// Only the list of `<(…)` has these: its last command, and the whole list.
+    /// Only the list of a substitution has these: its last command, and the whole list.
     pub last: Option<Producer<'a>>,
     pub whole: Option<Producer<'a>>,
 }
 
-pub(super) fn find(list: &[Token], dialect: Dialect) -> Producers<'_> {
-    let (tokens, closing) = match list {
-        [opening, tokens @ .., closing] if opening.is_operator(b'<') => (tokens, Some(closing)),
-        _ => (list, None),
+pub(super) fn find(all_tokens: &[Token], dialect: Dialect) -> Producers<'_> {
+    let (tokens, closing) = match all_tokens {
+        [opening, tokens @ .., closing] if opening.opens_substitution() => (tokens, Some(closing)),
+        _ => (all_tokens, None),
     };
     let mut parser = Parser {
         tokens,
@@ -446,7 +447,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Returns the last command of the `<(…)` that `closing` ends, and the whole list, if that command is a producer.
+    /// Returns the last command of the substitution that `closing` ends, and the whole list, if that command is a producer.
     fn end_substitution(&mut self, closing: &Token) -> Option<(Producer<'a>, Producer<'a>)> {
         let mut level = self.levels.pop()?;
         let Command::Begun(last) = level.last_command else {

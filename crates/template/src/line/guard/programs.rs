@@ -17,7 +17,7 @@ pub(super) fn minds_own_pipes(text: &[u8]) -> bool {
     mentions(text, "pipefail") || mentions(text, "PIPESTATUS")
 }
 
-/// Whether a script may get the exit code of `<(…)`, with `wait $!`.
+/// Whether a script may get the exit code of `<(…)` or `>(…)`, with `wait $!`.
 pub(super) fn minds_own_substitutions(text: &[u8]) -> bool {
     mentions(text, "wait") && (mentions(text, "$!") || mentions(text, "${!}"))
 }

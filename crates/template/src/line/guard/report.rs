@@ -4,10 +4,10 @@ use memchr::{memmem, memrchr};
 
 /// The places that the line can name.
 pub(super) const BEFORE_PIPE: &str = "before a pipe";
-pub(super) const IN_SUBSTITUTION: &str = "in <(...)";
+pub(super) const IN_SUBSTITUTION: &str = "in <(...) or >(...)";
 
 /// The cause and the way out, if the guard's line is missing because the script has redirected its stderr.
-pub const UNNAMED_PIPE_FAILURE: &str = "a command has failed before a pipe or in <(...) (if that is harmless, write: { COMMAND || true; })";
+pub const UNNAMED_PIPE_FAILURE: &str = "a command has failed before a pipe, in <(...) or in >(...) (if that is harmless, write: { COMMAND || true; })";
 
 /// Removes from `stderr` the line with which a guard has ended a script, and returns the cause and the way out.
 pub fn take_pipe_failure(stderr: &mut Vec<u8>) -> Option<String> {
@@ -28,7 +28,7 @@ pub fn take_pipe_failure(stderr: &mut Vec<u8>) -> Option<String> {
     let name = String::from_utf8_lossy(&stderr[start..middle]).replace('`', "");
     let way_out = match place {
         BEFORE_PIPE => format!("{{ {name} … || true; }} | …"),
-        _ => "<(… || true)".to_owned(),
+        _ => "(… || true)".to_owned(),
     };
 
     let line: Vec<u8> = stderr.drain(start..end).collect();

@@ -1,7 +1,7 @@
 //! Chooses the producers of a script or a function that get a guard.
 
 use super::excuse::Excuse;
-use super::producers::{self, Producer, Producers};
+use super::producers::{self, Producer};
 use super::{Dialect, edit, programs};
 use crate::line::scanner::tokenize;
 use crate::line::token::{Kind, Token};
@@ -35,7 +35,7 @@ impl<'a> Source<'a> {
         let mut edits = Vec::new();
         for list in &self.lists {
             let outer_excuse = self.excuse_of_substitution(list);
-            let producers = choose(producers::find(list, scope.dialect), scope);
+            let producers = choose(list, scope);
 
             for producer in producers.filter(|producer| self.can_fail(producer)) {
                 let excuse = Excuse::given_by(producer.readers, outer_excuse);
@@ -62,7 +62,7 @@ impl<'a> Source<'a> {
         let candidates = commands.filter_map(|command| Some((distance(command)?, command)));
 
         let reader = candidates.min_by_key(|(start, _)| *start);
-        let reader = reader.map(|(_, command)| command).unwrap_or_default();
+        let reader = reader.map_or_default(|(_, command)| command);
         Excuse::given_by(reader, Excuse::ReaderHasLeft)
     }
 
@@ -89,25 +89,40 @@ impl<'a> Source<'a> {
     }
 }
 
-/// Returns the `producers` of a list that `scope` guards. A producer comes before those within it.
-fn choose(producers: Producers<'_>, scope: Scope) -> impl Iterator<Item = Producer<'_>> {
+/// Returns the producers of `list` that `scope` guards. A producer comes before those within it.
+fn choose(list: &[Token], scope: Scope) -> impl Iterator<Item = Producer<'_>> {
+    let producers = producers::find(list, scope.dialect);
+    let is_watched = scope.has_substitutions && producers.last.is_some();
+
     // The exit code of the whole list is no failure if it may be that of a test, or of a pipeline under `pipefail`.
-    let is_plain = |whole: &Producer<'_>| {
-        scope.has_pipes && !whole.deciders.iter().any(|tokens| is_test(tokens))
-    };
+    let has_own_pipes = !scope.has_pipes && !producers.before_pipes.is_empty();
     let of_substitution = match producers.whole {
-        Some(whole) if is_plain(&whole) => Some(whole),
+        Some(whole) if !has_own_pipes && !whole.deciders.iter().any(|tokens| is_test(tokens)) => {
+            Some(whole)
+        }
         _ => producers.last,
     };
 
+    // Bash copies the file of `<(< file)` only if that redirection stands alone.
     let mut chosen = Vec::new();
-    if scope.has_substitutions {
+    if is_watched && list.iter().any(|token| token.text().is_some()) {
         chosen.extend(of_substitution);
     }
-    if scope.has_pipes {
+
+    // Even under `pipefail`, a script cannot see the exit code of a substitution.
+    if scope.has_pipes || (is_watched && ends_at_first_failure(list)) {
         chosen.extend(producers.before_pipes);
     }
     chosen.into_iter()
+}
+
+/// Whether `list` joins its commands only with `|` and `&&`, so that none of them runs after a failure.
+fn ends_at_first_failure(list: &[Token]) -> bool {
+    let goes_on = |pair: &[Token]| {
+        let ends_command = pair[0].is_operator(b';') || pair[0].is_operator(b'\n');
+        (ends_command && !is_operator(&pair[1])) || pair.iter().all(|token| token.is_operator(b'|'))
+    };
+    !list.windows(2).any(goes_on)
 }
 
 /// Whether `tokens` begin with a test.

@@ -51,7 +51,7 @@ const PORTABLE: [&str; 37] = [
     "set -eu; false && :; echo $? | cat; P | cat",
 ];
 
-const ONLY_BASH: [&str; 27] = [
+const ONLY_BASH: [&str; 31] = [
     "P |& cat",
     "(P) |& cat",
     "TIMEFORMAT=; time -p P | cat",
@@ -78,6 +78,10 @@ const ONLY_BASH: [&str; 27] = [
     "while read a; do echo $a; done < <(P)",
     "cat <() <(P) <(</dev/null)",
     "set -o pipefail; cat <(P) | cat",
+    "set -o pipefail; cat <(P | cat)",
+    "set -o pipefail; cat <(P && echo a)",
+    "echo a > file; cat <(< file) <(P)",
+    "echo a | tee >(cat > /dev/null; P > /dev/null) | cat",
     "echo a b; echo $_ | cat; P | cat",
 ];
 
@@ -332,6 +336,8 @@ fn a_failure_in_a_substitution_is_judged_by_the_command_that_gets_the_file() {
             ("read a < <(trap '' PIPE; yes); sleep 0.2", false),
             ("read a < <(trap '' PIPE; yes | cat); sleep 0.2", false),
             ("set -o pipefail; cat <(yes | head -n 1)", false),
+            ("set -o pipefail; cat <(false | cat || true) <(true)", false),
+            ("echo a | tee >(grep b) >(head -n 1) | cat", false),
         ],
     );
 }
