@@ -57,8 +57,9 @@ impl Results<'_> {
             check_nothing_undecided(&keepable, &lost)?;
         }
 
-        // An empty output only marks that the command has run, so its real work is whatever else it has done.
-        if is_empty {
+        // An empty output without extra files only marks that the command has run, so its real work is whatever else it has done.
+        let has_extras = selection.from_out.len() + selection.from_work.len() > 1;
+        if is_empty && !has_extras {
             fail_if_work_vanishes(&[beside_out, written, self.changes.removed].concat())?;
         }
         Ok(selection)
