@@ -36,7 +36,7 @@ mod slot;
 mod transfer;
 mod travelling;
 
-pub use argument_limit::room_for_arguments;
+pub use argument_limit::{COMMON_ARGUMENT_LIMIT, room_for_arguments};
 pub use command::TaskCommand;
 pub use config::{CommandConfig, EnvironmentConfig, Mode, Protocol, TimeLimits};
 pub use delivered_task::{DeliveredTask, FilesId};

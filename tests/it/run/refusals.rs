@@ -307,3 +307,34 @@ fn a_plain_worker_and_new_task_refuse_the_same_mistakes() {
     }
     assert_eq!(files(&user), before);
 }
+
+#[test]
+fn a_named_job_continues_with_its_command_under_cron() {
+    let user = User::new();
+    let line = format!(
+        "worker run --resume -q {} test -e",
+        crate::env::unique("cron")
+    );
+
+    user.bash(&format!("{line} ::: a")).expect(1);
+    user.bash(&format!("{line} < /dev/null")).expect(1);
+    user.bash(&format!("touch a; {line} < /dev/null"))
+        .expect(0)
+        .says("1 done");
+}
+
+#[test]
+fn allowing_a_fixed_redirection_repeats_no_finished_input() {
+    let user = User::new();
+    user.bash("worker run --resume 'echo {} >> ran; date > last' ::: a")
+        .expect(0);
+    user.bash("worker run --resume 'echo {} >> ran; date >| last' ::: a b")
+        .expect(0);
+    assert_eq!(user.bash("cat ran").stdout, "a\nb\n");
+}
+
+#[test]
+fn a_separator_that_csv_lacks_may_split_a_quoted_value() {
+    let line = r#"echo '"GET /a" 200' | worker run --colsep ' ' echo {3}"#;
+    assert_eq!(User::new().bash(line).expect(0).stdout, "200\n");
+}

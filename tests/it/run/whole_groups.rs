@@ -123,17 +123,108 @@ d
 }
 
 #[test]
-fn a_group_that_is_too_long_for_one_command_repeats_only_its_failed_part() {
+fn only_a_short_last_group_is_filled_by_itself() {
+    for (earlier, last) in [
+        (&["-n 2 echo ::: a b"][..], "-n 4 echo ::: a b c d"),
+        (&["-X -j 2 echo ::: a b c d"], "-n 3 echo ::: a b x c d y"),
+        (
+            &["-n 3 echo ::: a", "-n 3 echo ::: a b"],
+            "-n 3 echo ::: b x y",
+        ),
+    ] {
+        let user = User::new();
+        for line in earlier {
+            user.bash(&format!("worker run --resume {line}")).expect(0);
+        }
+
+        for _ in 0..2 {
+            let stopped = user.bash(&format!("worker run --resume {last}")).expect(1);
+            assert_eq!(stopped.says("outdated").stdout, "", "{last}");
+        }
+    }
+}
+
+#[test]
+fn a_short_group_of_release_2_0_can_still_be_filled() {
+    check(
+        r#"
+$ all() { run --resume -n 3 ./job ::: "$@"; }; all a; all a b
+a
+b
+$ find "$XDG_STATE_HOME" -name cuts -delete
+$ for record in $(find "$XDG_STATE_HOME" -name record.json); do grep -v keeps_groups_whole $record > old; mv old $record; done
+$ all a b; all a b; all a b c d
+c
+d
+"#,
+    );
+}
+
+#[test]
+fn a_later_call_cannot_empty_the_file_of_an_earlier_group() {
+    for option in ["-X", "-n 9"] {
+        let user = User::new();
+        let run = |list| {
+            user.bash(&format!(
+                "worker run --resume {option} 'echo {{}} > all' ::: {list}"
+            ))
+        };
+
+        run("a b").expect(0);
+        run("a b").expect(0);
+        run("a b c").expect(2).says("would empty the same file");
+        assert_eq!(user.bash("cat all").stdout, "a b\n");
+    }
+}
+
+#[test]
+fn a_long_group_runs_whole_or_is_refused() {
+    let user = User::new();
+    user.bash("seq -f %01000g 400 > long; seq -f %01000g 3000 > too-long; echo 'echo $#' > count")
+        .expect(0);
+    assert_eq!(
+        user.bash("worker run -n 5000 sh count < long")
+            .expect(0)
+            .stdout,
+        "400\n"
+    );
+
+    for line in [
+        "-n 5000 sh count < too-long",
+        "-n 5000 'sh count {} | cat' < long",
+    ] {
+        let refused = user.bash(&format!("worker run {line}")).expect(2);
+        assert_eq!(
+            refused.says("if the inputs are independent, add -X").stdout,
+            ""
+        );
+        user.bash(&format!("worker run -X {line}")).expect(0);
+    }
+}
+
+/// `-X` splits a long group, as `-n` did in release 2.0.0.
+#[test]
+fn a_group_that_release_2_0_has_split_repeats_only_its_failed_part() {
     let script = r#"
         seq -f %01000g 400 > list; sed -n 150p list > bad
         echo 'printf "%s\n" "$@" > out.$$; ! grep -qFf bad out.$$ && cat out.$$' > job
+        ! worker run --resume -X -n 1000 sh job < list >> done || exit 9
+
+        for record in $(find "$XDG_STATE_HOME" -name record.json); do grep -v keeps_groups_whole $record > old; mv old $record; done
         ! worker run --resume -n 1000 sh job < list >> done || exit 9
 
-        # The longer command has less room for arguments.
         echo none > bad
-        worker run --resume --job last -n 1000 sh "$(printf './%.0s' $(seq 1000))job" < list >> done &&
-        sort done | cmp - list"#;
+        worker run --resume -n 1000 sh job < list >> done && sort done | cmp - list"#;
     User::new().bash(script).expect(0);
+}
+
+#[test]
+fn a_list_that_needs_several_commands_is_refused_before_one_empties_the_file() {
+    let user = User::new();
+    user.bash("seq 9999 > list; echo old > all; worker run -X 'printf \"%s\\n\" {} > all' < list")
+        .expect(2)
+        .says("would empty the same file");
+    assert_eq!(user.bash("cat all").stdout, "old\n");
 }
 
 #[test]

@@ -60,6 +60,7 @@ pub fn earlier_groups(
             ledger,
             is_own,
             may_be_torn: job.record.may_have_torn_groups(ledger),
+            lacks_cuts: !job.record.keeps_groups_whole,
         });
     }
     Ok(builder.finish())

@@ -9,7 +9,7 @@
 //! | 12 to 15 | 0.9.0 to 1.2.0 | The options have a word that makes older releases refuse the job. |
 //! | up to 15 | 1.2.0 | A job retries by default. `{/}` of `dir/` is empty, and with `--fields`, `}}` is always one brace. |
 //! | up to 16 | 2.0.0 | `{.}` of `.env` is empty. |
-//! | 16 | 2.0.0 | A record lacks `keeps_groups_whole`: under `-n`, the successes were cut out of the groups of a later list. |
+//! | 16 | 2.0.0 | A record lacks `keeps_groups_whole`: under `-n`, the successes were cut out of the groups of a later list. A job has no file of cuts. |
 
 use super::Record;
 use super::place::Place;

@@ -237,7 +237,7 @@ impl Record {
 
     /// Whether this job has the command line of `line`, the record that a new job would get from a call.
     pub fn has_line_of(&self, line: &Self) -> bool {
-        self.command == line.command
+        self.has_words_of(line)
             && self.has_same_workdir(line)
             && self.runs_in(&line.directory())
             && self.treats_inputs_like(line)
@@ -251,7 +251,19 @@ impl Record {
                 [record.directory(), record.place().latest()],
             )
         };
-        self.command == line.command || digest(self) == digest(line)
+        self.has_words_of(line) || digest(self) == digest(line)
+    }
+
+    /// Whether this job's command has the words of that of `line`. `>|` counts as `>`, which it only allows.
+    fn has_words_of(&self, line: &Self) -> bool {
+        let plain = |word: &Word| match word {
+            Word::Text(text) => Word::Text(text.replace(">|", ">")),
+            Word::Bytes(_) => word.clone(),
+        };
+        self.command
+            .iter()
+            .map(plain)
+            .eq(line.command.iter().map(plain))
     }
 
     /// Whether both jobs have the same `--workdir`, or neither has that option.

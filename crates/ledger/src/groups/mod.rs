@@ -1,10 +1,12 @@
 //! Recognizes the whole groups of `-n N` in a new list. Their inputs may depend on each other, as in `cp a b`, so a success
-//! counts only for the same group. No I/O.
+//! counts only for the same group.
 //!
-//! `strays` has the successes that belong to no group of the new list.
+//! `strays` has the successes that belong to no group of the new list, and `cuts` the places where a short group has ended.
 
+mod cuts;
 mod strays;
 
+pub use cuts::Cuts;
 pub use strays::{Coverage, Strays};
 
 use crate::Ledger;
@@ -26,6 +28,8 @@ pub struct StoredGroups<'a> {
     pub is_own: bool,
     /// Whether release 2.0.0 may have cut the successes out of the job's groups, which then differ from those of its list.
     pub may_be_torn: bool,
+    /// Whether the job has recorded no [`Cuts`], so that any of its groups may have ended at one.
+    pub lacks_cuts: bool,
 }
 
 /// What the earlier jobs know of a group of the new list.
@@ -46,7 +50,7 @@ pub struct OwnGroup {
     pub entries: Range<u32>,
 }
 
-/// Whether some inputs fit into one command.
+/// Whether some inputs fit into one command of `-X`. Release 2.0.0 split the groups of `-n` at that length too.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Fit {
     OneCommand,
@@ -84,6 +88,7 @@ struct Group {
     /// The latest job that has such a group.
     job: u32,
     may_be_torn: bool,
+    lacks_cuts: bool,
 }
 
 struct Offer {
@@ -155,6 +160,7 @@ impl EarlierGroupsBuilder {
                 }),
                 job: self.jobs,
                 may_be_torn: stored.may_be_torn,
+                lacks_cuts: stored.lacks_cuts,
             });
         }
         self.jobs += 1;
@@ -216,9 +222,14 @@ impl EarlierGroups {
         }
     }
 
-    /// Takes the longest earlier group with which `inputs` begin, and returns its length. An unfinished group that is shorter
-    /// than `inputs` counts only if they need several commands anyway.
-    pub fn claim(&mut self, inputs: &[Vec<u8>], fit: Fit) -> Option<(usize, Found)> {
+    /// Takes the longest earlier group with which `inputs` begin, and returns its length. A group that is shorter than `inputs`
+    /// counts only if its length `is_cut`, and if it has succeeded or they need several commands.
+    pub fn claim(
+        &mut self,
+        inputs: &[Vec<u8>],
+        fit: Fit,
+        is_cut: impl Fn(usize) -> bool,
+    ) -> Option<(usize, Found)> {
         let first = digest_of(inputs.first()?);
         let shapes_up_to = |length| {
             self.shapes
@@ -232,8 +243,11 @@ impl EarlierGroups {
                 continue;
             };
 
-            let found = &self.groups[group].found;
-            if found.is_success() || length == inputs.len() || fit == Fit::SeveralCommands {
+            let Group {
+                found, lacks_cuts, ..
+            } = &self.groups[group];
+            let may_be_start = found.is_success() || fit == Fit::SeveralCommands;
+            if length == inputs.len() || (may_be_start && (*lacks_cuts || is_cut(length))) {
                 self.offers[first_offer].taken += 1;
                 self.strays.on_claim(group);
                 return Some((length, found.clone()));

@@ -40,6 +40,7 @@ fn earlier_groups(jobs: &[&str], own: usize) -> EarlierGroups {
             ledger: &ledger,
             is_own: index == own,
             may_be_torn: false,
+            lacks_cuts: false,
         });
     }
     builder.finish()
@@ -47,7 +48,7 @@ fn earlier_groups(jobs: &[&str], own: usize) -> EarlierGroups {
 
 /// Describes what each group of `list` begins with.
 fn claims(earlier: &mut EarlierGroups, list: &str) -> String {
-    let describe = |letters| match earlier.claim(&inputs(letters), Fit::OneCommand) {
+    let describe = |letters| match earlier.claim(&inputs(letters), Fit::OneCommand, |_| true) {
         Some((length, Found::Done(own))) => format!("done{}:{length}", own.position),
         Some((length, Found::Unfinished(own))) => format!("open{}:{length}", own.position),
         Some((length, Found::Inherited)) => format!("other:{length}"),

@@ -29,19 +29,23 @@ struct CsvLine {
 }
 
 impl ColumnCheck {
-    /// Returns `None` unless the command of `plan` gets columns of `--colsep`.
+    /// Returns `None` unless the command of `plan` gets columns of `--colsep`, with a separator that `--csv` knows.
     pub fn new(plan: &Plan, list: &ListConfig, line: &TypedLine) -> Option<Self> {
         let command = &plan.args.worker.command;
         let columns = UsedColumns::new(&command.words_and_output(), &command.syntax())?;
 
-        // Under `--csv`, `{}` is a JSON object, and a separator is one byte.
+        // With another separator, there would be no way to write either meaning.
+        if !matches!(columns.separator().as_bytes(), [byte] if *byte == b'\t' || byte.is_ascii_punctuation())
+        {
+            return None;
+        }
+
+        // Under `--csv`, `{}` is a JSON object.
         let has_whole_row = line
             .command()
             .iter()
             .any(|word| word.to_string_lossy().contains("{}"));
-        let suits_csv = !has_whole_row
-            && command.custom_placeholder().is_none()
-            && columns.separator().len() == 1;
+        let suits_csv = !has_whole_row && command.custom_placeholder().is_none();
 
         let csv_line = match &list.source {
             ListSource::Lines { path, format } if suits_csv && format.separator == b'\n' => {

@@ -1,23 +1,23 @@
 //! The refusals that depend on the inputs. Words and files are checked before anything runs, and a pipe as it is read.
 
 use super::columns::ColumnCheck;
+use super::group_size::SizeCheck;
 use super::redirection;
 use crate::run::line::plan::Plan;
 use crate::run::line::request::RunRequest;
 use std::collections::VecDeque;
 use wq_base::Fault;
+use wq_base::group::split_group;
 use wq_sender::{ListConfig, ListRecord};
 
 #[derive(Clone, Default)]
 pub struct ListCheck {
     columns: Option<ColumnCheck>,
+    size: Option<SizeCheck>,
     /// The error for a list that makes a second command.
     second_command: Option<Fault>,
     max_inputs_per_command: usize,
-    /// Whether the size of a group shows only when it is formed, as under `-X`.
-    fills_commands: bool,
     inputs: usize,
-    groups: usize,
 }
 
 impl ListCheck {
@@ -35,15 +35,22 @@ impl ListCheck {
             Some(size) => size.get() as usize,
             None => usize::MAX,
         };
+
+        let size = if command.takes_groups() && !command.fills_commands() {
+            Some(SizeCheck::new(plan, &line)?)
+        } else {
+            None
+        };
+
         let check = Self {
+            size,
             columns: ColumnCheck::new(plan, list, &line),
             second_command: redirection::refusal(&plan.work, &plan.args, &line),
             max_inputs_per_command,
-            fills_commands: command.fills_commands(),
             ..Self::default()
         };
 
-        if check.columns.is_some() || check.second_command.is_some() {
+        if check.columns.is_some() || check.size.is_some() || check.second_command.is_some() {
             let mut ahead = check.clone();
             list.preview(|records| ahead.check_inputs(records))?;
         }
@@ -55,6 +62,9 @@ impl ListCheck {
         if let Some(columns) = &self.columns {
             inputs.iter().try_for_each(|input| columns.check(input))?;
         }
+        if let Some(size) = &mut self.size {
+            inputs.iter().try_for_each(|input| size.check(input))?;
+        }
 
         self.inputs += inputs.len();
         if self.inputs > self.max_inputs_per_command {
@@ -63,10 +73,13 @@ impl ListCheck {
         Ok(())
     }
 
-    /// Checks the next `groups` that were formed of the inputs. A group that is done has no body.
-    pub fn check_groups(&mut self, groups: &VecDeque<ListRecord>) -> Result<(), Fault> {
-        self.groups += groups.iter().filter(|group| !group.body.is_empty()).count();
-        if self.fills_commands && self.groups > 1 {
+    /// Checks the next `groups` that were formed of the inputs. If a group lacks an input of the list, another command has had
+    /// that input or will get it. A group that is done has no body.
+    pub fn check_groups(&self, groups: &VecDeque<ListRecord>) -> Result<(), Fault> {
+        let is_partial = |group: &ListRecord| {
+            !group.body.is_empty() && split_group(&group.body).len() < self.inputs
+        };
+        if self.second_command.is_some() && groups.iter().any(is_partial) {
             self.check_second_command()?;
         }
         Ok(())

@@ -11,10 +11,14 @@ const NO_LIST: &str = "the command has no list, and stdin is /dev/null; for an e
 /// Fails if `request` has typed a command without a list, and stdin is `/dev/null`. An empty pipe or file is a list.
 pub fn check(request: &RunRequest) -> Result<(), Fault> {
     let line = request.typed_line();
-    if request.list.is_named || line.command().is_empty() || !is_stdin_null() {
+    if line.command().is_empty() || !has_no_list(request) {
         return Ok(());
     }
     Err(line.with_unknown_inputs().refusal(NO_LIST))
+}
+
+pub fn has_no_list(request: &RunRequest) -> bool {
+    !request.list.is_named && is_stdin_null()
 }
 
 fn is_stdin_null() -> bool {

@@ -69,6 +69,10 @@ impl Grouper {
                 let mut earlier = earlier_groups(jobs, continued, ledger)?;
                 self.unsaved.revoked = earlier.take_overruled();
                 groups.resume(earlier, ledger.order());
+
+                for job in jobs {
+                    job.load_cuts(&mut groups.cuts, job.path() == continued.path())?;
+                }
             }
             Rule::Independent(inputs) => {
                 inputs.memberships = memberships(jobs, continued, ledger)?;
@@ -125,6 +129,10 @@ impl Grouper {
         let Unsaved { members, revoked } = mem::take(&mut self.unsaved);
 
         let mut save = || {
+            if let Rule::Whole(groups) = &mut self.rule {
+                groups.cuts.save(job.path())?;
+            }
+
             let file = match self.file.take() {
                 Some(file) => file,
                 None => MemberFile::open(job.path(), groups_before)?,

@@ -1,6 +1,7 @@
 //! Forms the groups of `-n N`. Their inputs may depend on each other, so a command gets its whole group or does not run.
 //!
-//! A group has several *parts* only if it begins with a shorter group that has succeeded, or is too long for one command.
+//! A group has several *parts* only if it begins with a shorter group that has succeeded, or if release 2.0.0 has split it
+//! for its length.
 
 use super::numbering::Numbering;
 use super::packer::Group;
@@ -11,7 +12,7 @@ use std::mem;
 use wq_base::group::join_group;
 use wq_base::outdated::{Cause, OnChange, Resolution};
 use wq_ledger::Order;
-use wq_ledger::groups::{Coverage, EarlierGroups, Fit, Found};
+use wq_ledger::groups::{Coverage, Cuts, EarlierGroups, Fit, Found};
 use wq_ledger::matching::{Digest, Success, digest_of};
 use wq_sender::{ListRecord, Lookahead};
 use wq_template::Arguments;
@@ -21,6 +22,7 @@ pub struct WholeGroups {
     limits: Limits,
     on_change: Option<OnChange>,
     earlier: EarlierGroups,
+    pub cuts: Cuts,
     order: Order,
     /// The inputs of the group that is being read. It waits however slow a pipe is, because `mv` may need them all.
     incomplete: Group,
@@ -48,6 +50,7 @@ impl WholeGroups {
             limits,
             on_change,
             earlier: EarlierGroups::default(),
+            cuts: Cuts::default(),
             order: Order::AsFinished,
             incomplete: Group::new(),
             waiting: VecDeque::new(),
@@ -91,7 +94,7 @@ impl WholeGroups {
         let mut overtaken = Vec::new();
         while let Some(mut group) = self.waiting.pop_front() {
             match self.first_stray(&mut group) {
-                None => self.admit(group, numbering, review),
+                None => Self::admit(group, numbering, review),
                 Some(input) if lookahead == Lookahead::Ended => {
                     self.resolve(group, &input, numbering, review);
                 }
@@ -111,29 +114,34 @@ impl WholeGroups {
     /// Divides the group that has been read into the earlier groups that it consists of, and new parts.
     fn complete_group(&mut self) {
         let inputs = mem::take(&mut self.incomplete);
-        let group = ListedGroup::divide(inputs, |rest| self.next_part(rest));
+        let group = ListedGroup::divide(inputs, |inputs, start| {
+            let (length, found) = self.next_part(inputs, start);
+            if start + length < self.limits.inputs.get() as usize {
+                self.cuts.add(self.limits.inputs, &inputs[..start + length]);
+            }
+            (length, found)
+        });
         self.waiting.push_back(group);
     }
 
-    /// Returns the length of the part with which `inputs` begin, and what is known of it.
-    fn next_part(&mut self, inputs: &[Vec<u8>]) -> (usize, Found) {
-        if let Some(part) = self.earlier.claim(inputs, Fit::OneCommand) {
+    /// Returns the length of the part that begins at the index `start` of a group's `inputs`, and what is known of it.
+    fn next_part(&mut self, inputs: &[Vec<u8>], start: usize) -> (usize, Found) {
+        let rest = &inputs[start..];
+        let is_cut = |length| self.cuts.has(self.limits.inputs, &inputs[..start + length]);
+        if let Some(part) = self.earlier.claim(rest, Fit::OneCommand, is_cut) {
             return part;
         }
 
-        // The room for arguments changes with the command. An earlier cut must stay, or the parts after it would be new.
-        let fitting = self.count_fitting(inputs);
-        if fitting < inputs.len()
-            && let Some(part) = self.earlier.claim(inputs, Fit::SeveralCommands)
+        // An earlier split must stay, or the parts after it would be new.
+        let sizes = rest
+            .iter()
+            .map(|input| size_in_command(&self.arguments, input));
+        if self.limits.count_fitting(sizes) < rest.len()
+            && let Some(part) = self.earlier.claim(rest, Fit::SeveralCommands, is_cut)
         {
             return part;
         }
-        (fitting, Found::New)
-    }
-
-    fn count_fitting(&self, inputs: &[Vec<u8>]) -> usize {
-        let size = |input: &Vec<u8>| size_in_command(&self.arguments, input);
-        self.limits.count_fitting(inputs.iter().map(size))
+        (rest.len(), Found::New)
     }
 
     /// Returns the first input that `group` would run, although it has succeeded in a group that the list has not had.
@@ -170,12 +178,13 @@ impl WholeGroups {
         match resolution {
             Resolution::Run => {
                 self.revoke_strays(&open, usize::MAX, numbering);
-                self.run_whole(group, numbering);
+                Self::run_whole(group, numbering);
             }
             Resolution::Accept => {
                 self.revoke_strays(&open, 1, numbering);
-                let accepted = self.renew(group, &Found::Inherited, numbering);
-                self.admit(accepted, numbering, review);
+                let inputs = group.dissolve(numbering);
+                let accepted = ListedGroup::divide(inputs, |all, _| (all.len(), Found::Inherited));
+                Self::admit(accepted, numbering, review);
             }
             Resolution::Undecided => {
                 let count = group.parts.iter().map(|part| part.inputs.len()).sum();
@@ -193,13 +202,13 @@ impl WholeGroups {
     }
 
     /// Lists the parts of `group` that have not succeeded, or the whole group if it must run again for a changed file.
-    fn admit(&self, group: ListedGroup, numbering: &mut Numbering, review: &Review) {
+    fn admit(group: ListedGroup, numbering: &mut Numbering, review: &Review) {
         let done_parts = group.parts.iter().filter(|part| part.found.is_success());
         let done: Vec<&[u8]> = done_parts
             .flat_map(|part| part.inputs.iter().map(Vec::as_slice))
             .collect();
         if review.check_group(&done) == Success::Revoked {
-            return self.run_whole(group, numbering);
+            return Self::run_whole(group, numbering);
         }
         numbering.matcher.leave_out_members(done.len());
 
@@ -219,35 +228,45 @@ impl WholeGroups {
         }
     }
 
-    fn run_whole(&self, group: ListedGroup, numbering: &mut Numbering) {
-        for part in self.renew(group, &Found::New, numbering).parts {
-            numbering.add(&part.inputs);
-        }
-    }
-
-    /// Revokes the earlier parts of `group`, and returns it in as few parts as possible, each of which is `found`.
-    fn renew(&self, group: ListedGroup, found: &Found, numbering: &mut Numbering) -> ListedGroup {
-        let mut inputs = Group::new();
-        for part in group.parts {
-            numbering.revoke(part.found.entries());
-            inputs.extend(part.inputs);
-        }
-
-        ListedGroup::divide(inputs, |rest| (self.count_fitting(rest), found.clone()))
+    fn run_whole(group: ListedGroup, numbering: &mut Numbering) {
+        let inputs = group.dissolve(numbering);
+        numbering.add(&inputs);
     }
 }
 
 impl ListedGroup {
-    /// Divides `inputs` into parts. `next_part` returns the length of the part with which the remaining inputs begin.
-    fn divide(inputs: Group, mut next_part: impl FnMut(&[Vec<u8>]) -> (usize, Found)) -> Self {
-        let mut parts = Vec::new();
-        let mut rest = inputs.into_iter();
-        while !rest.as_slice().is_empty() {
-            let (length, found) = next_part(rest.as_slice());
-            let inputs = rest.by_ref().take(length).collect();
-            parts.push(Part { inputs, found });
+    /// Divides `inputs` into parts. `next_part` returns the length of the part that begins at an index of them.
+    fn divide(
+        inputs: Group,
+        mut next_part: impl FnMut(&[Vec<u8>], usize) -> (usize, Found),
+    ) -> Self {
+        let mut lengths = Vec::new();
+        let mut start = 0;
+        while start < inputs.len() {
+            let (length, found) = next_part(&inputs, start);
+            lengths.push((length, found));
+            start += length;
         }
-        Self { parts, checked: 0 }
+
+        let mut rest = inputs.into_iter();
+        let parts = lengths.into_iter().map(|(length, found)| Part {
+            inputs: rest.by_ref().take(length).collect(),
+            found,
+        });
+        Self {
+            parts: parts.collect(),
+            checked: 0,
+        }
+    }
+
+    /// Revokes the earlier parts of the group, and returns all its inputs.
+    fn dissolve(self, numbering: &mut Numbering) -> Group {
+        let mut inputs = Group::new();
+        for part in self.parts {
+            numbering.revoke(part.found.entries());
+            inputs.extend(part.inputs);
+        }
+        inputs
     }
 }
 

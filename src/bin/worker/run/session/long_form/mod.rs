@@ -21,6 +21,7 @@ use super::selector::Memory;
 use super::{resume, start};
 use crate::run::client::BrokerClient;
 use crate::run::line::plan::Plan;
+use crate::run::line::refusals::missing_list;
 use crate::run::line::request::RunRequest;
 use decision::Action;
 use gather::Gathered;
@@ -30,6 +31,7 @@ use wq_base::{ExitCode, Fault, Kind, working_directory};
 use wq_job::broker::Broker;
 use wq_job::lookup;
 use wq_job::record::Record;
+use wq_job::store::Job;
 use wq_job::store::lock::LineLock;
 use wq_ledger::{Ledger, Order};
 use wq_queue::queues::QueueName;
@@ -69,7 +71,11 @@ pub fn run(
     };
 
     // Without a new list, the job is resumed as it is recorded.
-    if named_job.is_some() && request.list.is_missing && !request.is_dry_run {
+    let lacks_list = |job: &Job| {
+        let has_had_inputs = job.record.sent != Some(0);
+        request.list.is_missing || (has_had_inputs && missing_list::has_no_list(request))
+    };
+    if named_job.as_ref().is_some_and(lacks_list) && !request.is_dry_run {
         return resume::resume(request, common, report);
     }
 
