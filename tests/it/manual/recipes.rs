@@ -157,7 +157,10 @@ fn json_fields_become_arguments() {
 #[ignore = "needs sqlite3"]
 fn groups_are_imported_and_compressed() {
     for (mut shell, output) in run("Many lines per task") {
-        assert!(output.stderr.contains(": 4 done, after "), "{output:#?}");
+        assert!(
+            output.stderr.contains(": 4 groups done, after "),
+            "{output:#?}"
+        );
         let found = shell.run("sqlite3 stock.db 'SELECT count(*), sum(id) FROM items'; ls *.gz");
         assert_eq!(
             found.stdout,
