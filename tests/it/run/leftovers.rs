@@ -79,6 +79,17 @@ fn the_advice_for_a_daemon_works() {
 }
 
 #[test]
+fn a_filter_of_stderr_that_a_daemon_keeps_holds_up_nothing() {
+    let user = user();
+    user.write("start", &format!("({STAY}) > /dev/null & echo started"));
+
+    let ended = user
+        .bash("worker run 'sh start {} 2> >(cat >&2) | sort' ::: a")
+        .expect(0);
+    assert_eq!(ended.stdout, "started\n");
+}
+
+#[test]
 fn the_guard_of_an_abandoned_substitution_fails_nothing() {
     let user = user();
     let line = format!("exec 2>&1; {{ head -n 1 <(cat {{}}; {STAY}); }} > first");

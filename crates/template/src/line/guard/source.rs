@@ -35,6 +35,10 @@ impl<'a> Source<'a> {
         let mut edits = Vec::new();
         for list in &self.lists {
             let outer_excuse = self.excuse_of_substitution(list);
+            let scope = Scope {
+                has_substitutions: scope.has_substitutions && !self.takes_stderr(list),
+                ..scope
+            };
             let producers = choose(list, scope);
 
             for producer in producers.filter(|producer| self.can_fail(producer)) {
@@ -52,18 +56,32 @@ impl<'a> Source<'a> {
             return Excuse::Never;
         };
 
-        // The reader has the last token that begins before the substitution, or with it.
-        let distance = |command: &[Token]| {
-            let starts = command.iter().map(|token| token.from_end);
-            starts.filter(|start| *start >= opening.from_end).min()
-        };
-        let lists = self.lists.iter();
-        let commands = lists.flat_map(|list| list.split(is_operator));
-        let candidates = commands.filter_map(|command| Some((distance(command)?, command)));
-
-        let reader = candidates.min_by_key(|(start, _)| *start);
-        let reader = reader.map_or_default(|(_, command)| command);
+        let reader = self
+            .place_of(opening)
+            .map_or_default(|(command, _)| command);
         Excuse::given_by(reader, Excuse::ReaderHasLeft)
+    }
+
+    /// Whether `list` is that of `2> >(…)`. A daemon may keep it running, and a guard would then hold stdout for as long.
+    fn takes_stderr(&self, list: &[Token]) -> bool {
+        let opening = list.first().filter(|token| token.is_operator(b'>'));
+        let place = opening.and_then(|opening| self.place_of(opening));
+
+        place.is_some_and(|(_, token)| match &token.kind {
+            Kind::Redirection { descriptor, .. } => matches!(&descriptor[..], b"2" | b"&"),
+            _ => false,
+        })
+    }
+
+    /// Returns the command and its token that contain the substitution with this `opening`. That token is the last one that
+    /// begins before the substitution, or with it.
+    fn place_of(&self, opening: &Token) -> Option<(&[Token], &Token)> {
+        let commands = self.lists.iter().flat_map(|list| list.split(is_operator));
+        let places = commands.flat_map(|command| command.iter().map(move |token| (command, token)));
+
+        places
+            .filter(|(_, token)| token.from_end >= opening.from_end)
+            .min_by_key(|(_, token)| token.from_end)
     }
 
     /// An `echo` of text and placeholders cannot fail. It is common, and a guard would cost it a process.
