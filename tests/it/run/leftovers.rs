@@ -81,7 +81,7 @@ fn the_advice_for_a_daemon_works() {
 #[test]
 fn a_filter_of_stderr_that_a_daemon_keeps_holds_up_nothing() {
     let user = user();
-    user.write("start", &format!("({STAY}) > /dev/null & echo started"));
+    user.write("start", format!("({STAY}) > /dev/null & echo started"));
 
     let ended = user
         .bash("worker run 'sh start {} 2> >(cat >&2) | sort' ::: a")

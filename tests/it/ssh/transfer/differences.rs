@@ -126,8 +126,11 @@ fn a_change_that_cannot_come_back_ends_the_run_until_the_user_discards_it() {
             .expect(1)
             .says(&format!("created or changed {names} on the host"))
             .says("discard such changes with `--extra-files delete`");
-        assert_eq!(ended.stdout.lines().count(), 1, "{ended}");
+
+        // A host may start its next input before the halt reaches it.
+        let ended = ended.says("starting no further input");
         assert!(!user.path("a.out").exists(), "{ended}");
+        assert!(!user.path("b.out").exists(), "{ended}");
     }
 
     let discarded = call("--quiet --extra-files delete", "echo 2 | tee {} > report").expect(0);
