@@ -28,7 +28,8 @@ const LATE_OUTPUT: &str = "a command has left a process running in the backgroun
 pub(super) struct Leftovers<'a, 'capture> {
     pub slot: &'a Slot,
     pub child: Child,
-    pub started: Instant,
+    /// A time at which none of its processes existed yet.
+    pub before_start: Instant,
     /// The path of `{out}`.
     pub staged: Option<&'a Path>,
     pub buffer: &'a mut [u8],
@@ -94,7 +95,7 @@ impl Leftovers<'_, '_> {
         }
 
         let stdout = self.child.stdout_inode();
-        stdout.is_some_and(|inode| !writers::all_write_elsewhere(inode, self.started))
+        stdout.is_some_and(|inode| !writers::all_write_elsewhere(inode, self.before_start))
     }
 
     /// A plain worker only warns that it drops the output of a leftover process.
@@ -119,9 +120,17 @@ impl Leftovers<'_, '_> {
             return Vec::new();
         }
 
+        let Ok(directory) = directory.canonicalize() else {
+            return Vec::new();
+        };
+
+        // The search is repeated only when the writers that it has found are done, because they may have started others.
         let mut found = Vec::new();
         self.read_while(TIMEOUT, |leftovers| {
-            found = writers::of_directory(directory, leftovers.started);
+            found.retain(|process| writers::writes_in(*process, &directory));
+            if found.is_empty() {
+                found = writers::of_directory(&directory, leftovers.before_start);
+            }
             !found.is_empty()
         });
         found

@@ -78,6 +78,7 @@ impl Process<'_, '_> {
         } else {
             Stdin::File(command.dev_null())
         };
+        let before_start = Instant::now();
         let mut child = slot.spawn(job, inputs, paths, stdin, capture.inherited_stdout())?;
         let started = Instant::now();
 
@@ -103,7 +104,7 @@ impl Process<'_, '_> {
         let leftovers = Leftovers {
             slot,
             child,
-            started,
+            before_start,
             staged: paths.staged,
             buffer,
             capture,

@@ -14,28 +14,24 @@ use wq_base::system::process_stat;
 /// Allows for the coarse clocks of `/proc`.
 const CLOCK_TOLERANCE: Duration = Duration::from_millis(100);
 
-/// Returns the processes that have a file in `directory` open for writing, and have begun since the command `started`.
-pub(crate) fn of_directory(directory: &Path, started: Instant) -> Vec<Pid> {
-    let Ok(directory) = directory.canonicalize() else {
-        return Vec::new();
-    };
+/// Returns the processes that write in `directory`, among those that have begun after the time `since`.
+pub(crate) fn of_directory(directory: &Path, since: Instant) -> Vec<Pid> {
+    let later = begun_after(since).into_iter();
+    later.filter(|pid| writes_in(*pid, directory)).collect()
+}
 
-    let writes_there = |pid: &Pid| {
-        written_files(*pid)
-            .values()
-            .any(|file| file.starts_with(&directory))
-    };
-    begun_since(started)
-        .into_iter()
-        .filter(writes_there)
-        .collect()
+/// Whether `process` has a file in `directory` open for writing. That path must be canonical.
+pub(crate) fn writes_in(process: Pid, directory: &Path) -> bool {
+    written_files(process)
+        .values()
+        .any(|file| file.starts_with(directory))
 }
 
 /// Whether each process that holds the pipe with this `inode` has another pipe as its stdout. In
 /// `{ head <(slow); } > file`, the guard of `slow` inherits a saved copy of the line's stdout, and never uses it.
-pub(crate) fn all_write_elsewhere(inode: u64, started: Instant) -> bool {
+pub(crate) fn all_write_elsewhere(inode: u64, since: Instant) -> bool {
     let pipe = PathBuf::from(format!("pipe:[{inode}]"));
-    let processes = begun_since(started).into_iter().map(written_files);
+    let processes = begun_after(since).into_iter().map(written_files);
     let holders: Vec<_> = processes
         .filter(|files| files.values().any(|file| *file == pipe))
         .collect();
@@ -49,13 +45,13 @@ pub(crate) fn all_write_elsewhere(inode: u64, started: Instant) -> bool {
             .all(|files| files.get(&1).is_none_or(is_other_pipe))
 }
 
-fn begun_since(started: Instant) -> Vec<Pid> {
+fn begun_after(since: Instant) -> Vec<Pid> {
     let Ok(uptime) = Uptime::from_file("/proc/uptime") else {
         return Vec::new();
     };
     let start = uptime
         .uptime_duration()
-        .saturating_sub(started.elapsed() + CLOCK_TOLERANCE);
+        .saturating_sub(since.elapsed() + CLOCK_TOLERANCE);
     let first_tick = start.as_millis() * u128::from(clock_ticks_per_second()) / 1000;
 
     let is_later =
