@@ -1,6 +1,6 @@
 //! Waits briefly for the processes that an exited command has left, and decides whether its work is unfinished.
 
-use super::process::read_or_pause;
+use super::reading::read_or_pause;
 use crate::forwarding::Capture;
 use crate::process::child::{Child, SPAWN_TIME};
 use crate::process::stopped::StoppedProcesses;
@@ -39,7 +39,7 @@ pub(super) struct Leftovers<'a, 'capture> {
 /// The work of a command that its leftover processes have not finished.
 pub(super) struct Unfinished {
     pub reason: &'static str,
-    /// Those processes, if they may write to `{out}`.
+    /// The leftover processes, if the command has an `{out}` to which they may write.
     pub processes: Option<StoppedProcesses>,
 }
 

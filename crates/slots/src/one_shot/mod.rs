@@ -1,7 +1,8 @@
-//! Runs one `process` per task, and judges its input, its end and its `leftovers`.
+//! Runs one `process` per task, and judges its input, its end and its `leftovers`. `reading` collects its output.
 
 mod leftovers;
 mod process;
+mod reading;
 
 use crate::command::Paths;
 use crate::outbox::SlotMessage;

@@ -2,17 +2,18 @@
 
 use super::SHORT_READ_DELAY;
 use super::leftovers::Leftovers;
+use super::reading::{read_or_pause, read_output, read_pieces};
 use crate::command::Paths;
 use crate::forwarding::Capture;
-use crate::process::child::{Child, SPAWN_TIME, Stdin};
+use crate::process::child::{Child, Stdin};
 use crate::process::deadline::Deadline;
 use crate::process::stopped::StoppedProcesses;
 use crate::slot::Slot;
 use crate::{DeliveredTask, ExitStatus, remaining};
 use rustix::event::PollFlags;
 use rustix::process::Pid;
+use std::io;
 use std::time::{Duration, Instant};
-use std::{io, thread};
 use wq_template::Input;
 
 /// The interval between attempts to buffer output while the disk is full.
@@ -235,43 +236,4 @@ fn exchange_until_exit(
     // pipes, which its background processes may keep open for long.
     read_output(child, buffer, capture);
     ((body.len() - unwritten.len()) as u64, deadline)
-}
-
-/// Reads the output of the processes that an exited command has left, or waits briefly if there is none.
-pub(super) fn read_or_pause(child: &mut Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
-    if !child.await_late_output(SPAWN_TIME) {
-        return;
-    }
-
-    if capture.make_room().is_ok() {
-        read_output(child, buffer, capture);
-    } else {
-        thread::sleep(SPAWN_TIME);
-    }
-}
-
-fn read_output(child: &mut Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
-    read_pieces(child, buffer, capture, || {});
-}
-
-fn read_pieces(
-    child: &mut Child,
-    buffer: &mut [u8],
-    capture: &mut Capture<'_>,
-    mut after_piece: impl FnMut(),
-) {
-    child.read_stdout(buffer, |bytes| {
-        capture.stdout(bytes);
-        after_piece();
-    });
-    if capture.has_lost_reader() {
-        // The reader of the worker's stdout is gone. Closing the pipe gives the command SIGPIPE, as if it had written
-        // to the worker's stdout itself.
-        child.close_stdout();
-    }
-
-    child.read_stderr(buffer, |bytes| {
-        capture.stderr(bytes);
-        after_piece();
-    });
 }
