@@ -9,9 +9,9 @@ use std::ops::Range;
 pub(super) struct Sighting {
     pub input: Digest,
     pub job: u32,
-    /// The index of its group among the earlier groups.
+    /// The index of the input's group among the earlier groups.
     pub group: usize,
-    /// Its index in the file of members, if it belongs to the job that is being resumed.
+    /// The index of the input in the file of members, if the input belongs to the job that is being resumed.
     pub own_entry: Option<u32>,
 }
 
